@@ -78,47 +78,67 @@ pub struct PartnerMetrics {
 }
 
 pub(crate) fn collect(node: &RaftNode<Replica>, health: NodeHealth) -> StoreMetrics {
-    let (raft, processes) = (node.metrics_now(), node.processes());
+    let raft = node.metrics_now();
     let lock_holds = node.replica().holds();
+    let cluster = cluster_metrics(node, &raft);
+    let disk = node.disk();
 
-    let replica = node.replica().lock();
-    let machine = &replica.machine;
-    let leader = raft
-        .leader
-        .as_ref()
-        .map_or("", |leader| leader.name.as_str());
-    let cluster = replica.manager.is_leading().then(|| ClusterMetrics {
-        pools: machine.pool_views().filter(|pool| !pool.retired).collect(),
-        free_slots: replica
-            .full_pools
-            .fills(machine)
-            .map(|pool| (pool.name.to_owned(), pool.slots - pool.used))
-            .collect(),
-        frontends: replica
-            .manager
-            .liveness()
-            .map(|(name, is_live)| PartnerMetrics {
-                is_draining: machine.is_draining(&name),
-                name,
-                is_live,
-            })
-            .collect(),
-        names: machine.name_counts(),
-        nodes: view::store_nodes(&raft, &processes),
-        status: status::health(&replica, &raft, processes, leader, &[]),
-        sessions: view::frontends(&replica),
-        pool_infos: pools::for_metrics(&replica),
-    });
-    let network_version = machine.network().map_or(0, |network| network.version);
+    let machine = &node.replica().lock().machine;
     StoreMetrics {
-        disk: node.disk(),
+        disk,
         lock_holds,
         health,
         counters: machine.counters().clone(),
-        network_version,
+        network_version: machine.network().map_or(0, |network| network.version),
         cluster,
         raft,
     }
+}
+
+/// Returns `None` unless this node is the leader. A site may have tens of thousands of pools, so the lock is released
+/// between the parts.
+fn cluster_metrics(node: &RaftNode<Replica>, raft: &NodeMetrics) -> Option<ClusterMetrics> {
+    if !node.replica().lock().manager.is_leading() {
+        return None;
+    }
+
+    let mut metrics = ClusterMetrics::default();
+    let mut pages = pools::Pages::new();
+    while !pages.is_finished() {
+        let replica = node.replica().lock();
+        let views = pages.read(&replica.machine);
+        metrics
+            .pool_infos
+            .extend(pools::for_metrics(&replica, &views));
+        metrics
+            .pools
+            .extend(views.into_iter().filter(|pool| !pool.retired));
+    }
+    pools::add_groups(&node.replica().lock().machine, &mut metrics.pool_infos);
+
+    let processes = node.processes();
+    let leader = raft.leader.as_ref().map_or("", |leader| &leader.name);
+    metrics.nodes = view::store_nodes(raft, &processes);
+
+    let replica = node.replica().lock();
+    let machine = &replica.machine;
+    for pool in replica.full_pools.fills(machine) {
+        metrics
+            .free_slots
+            .push((pool.name.to_owned(), pool.slots - pool.used));
+    }
+    for (name, is_live) in replica.manager.liveness() {
+        metrics.frontends.push(PartnerMetrics {
+            is_draining: machine.is_draining(&name),
+            name,
+            is_live,
+        });
+    }
+    metrics.names = machine.name_counts();
+    metrics.status = status::health(&replica, raft, processes, leader, &[]);
+    metrics.sessions = view::frontends(&replica);
+
+    replica.manager.is_leading().then_some(metrics)
 }
 
 /// Samples the node's health once a second.

@@ -75,7 +75,7 @@ fn bootstrap_entry() -> Vec<u8> {
 #[test]
 fn machine_reloads_from_rows() {
     let mut first = replica();
-    let applied = first.apply(1, 1, &bootstrap_entry());
+    let applied = first.apply(1, 1, &mut Replica::prepare(&bootstrap_entry()));
     assert_eq!(applied.outcome.len(), 2);
     let mut second = replica();
     let mut machine = Machine::default();
@@ -101,7 +101,7 @@ fn machine_reloads_from_rows() {
 #[test]
 fn records_are_neither_unloaded_during_a_read_nor_read_while_unloaded() {
     let mut replica = replica();
-    replica.apply(1, 1, &bootstrap_entry());
+    replica.apply(1, 1, &mut Replica::prepare(&bootstrap_entry()));
     let reading = replica.keep_records().unwrap();
     assert!(replica.unload().is_none());
     drop(reading);

@@ -53,14 +53,16 @@ impl<R: Replicated> AnyReplica for TimedLock<R> {
         term: u64,
         payload: &[u8],
     ) -> io::Result<AppliedEntry<ApplyResponse>> {
+        let mut entry = R::prepare(payload);
+
         let mut replica = self.lock();
-        if self.is_poisoned() {
+        if replica.is_poisoned() {
             return Err(io::Error::other(
                 "the state machine panicked while it was locked; its state cannot be trusted",
             ));
         }
 
-        let AppliedEntry { outcome, rows } = replica.apply(log_index, term, payload);
+        let AppliedEntry { outcome, rows } = replica.apply(log_index, term, &mut entry);
         Ok(AppliedEntry {
             outcome: ApplyResponse::of(outcome),
             rows,

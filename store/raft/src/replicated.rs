@@ -35,8 +35,20 @@ pub trait Replicated: Send + 'static {
     /// The newest payload format that this binary supports. Every member reports it to the leader.
     const FORMAT: u32;
 
+    /// A decoded payload.
+    type Entry;
+
+    /// Does the part of applying an entry that needs no state, and therefore no lock.
+    fn prepare(payload: &[u8]) -> Self::Entry;
+
     /// Applies one committed entry deterministically. An invalid payload must produce an outcome rather than a panic.
-    fn apply(&mut self, log_index: u64, term: u64, payload: &[u8]) -> AppliedEntry<Self::Outcome>;
+    /// The caller drops what is left of the entry after it has released the lock.
+    fn apply(
+        &mut self,
+        log_index: u64,
+        term: u64,
+        entry: &mut Self::Entry,
+    ) -> AppliedEntry<Self::Outcome>;
 
     /// The whole state of the state machine.
     type State: Default + Send + 'static;

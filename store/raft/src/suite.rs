@@ -40,9 +40,12 @@ struct Counter(u64);
 impl Replicated for Counter {
     type Outcome = ();
     type State = u64;
+    type Entry = ();
     const FORMAT: u32 = 1;
 
-    fn apply(&mut self, index: u64, _: u64, _: &[u8]) -> AppliedEntry<()> {
+    fn prepare(_: &[u8]) {}
+
+    fn apply(&mut self, index: u64, _: u64, (): &mut ()) -> AppliedEntry<()> {
         self.0 += 1;
         AppliedEntry {
             outcome: (),

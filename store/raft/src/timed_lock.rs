@@ -2,15 +2,17 @@
 
 use std::ops::{Deref, DerefMut};
 use std::panic::Location;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::thread;
 use std::time::{Duration, Instant};
 
 use leasehold_proto::histogram::Histogram;
+use parking_lot::{Mutex, MutexGuard};
 
 /// The debug log says where longer holds were taken.
 const LOGGED_HOLD: Duration = Duration::from_millis(2);
 
-/// A mutex that records how long it is held.
+/// A mutex that records how long it is held. It is eventually fair, so a job that takes it once for each step does not
+/// keep others waiting until its end.
 #[derive(Debug)]
 pub struct TimedLock<T>(Mutex<Timed<T>>);
 
@@ -18,6 +20,7 @@ pub struct TimedLock<T>(Mutex<Timed<T>>);
 struct Timed<T> {
     value: T,
     holds: Histogram,
+    has_panicked: bool,
 }
 
 /// Holds a [`TimedLock`] until it is dropped.
@@ -26,6 +29,8 @@ pub struct TimedGuard<'a, T> {
     timed: MutexGuard<'a, Timed<T>>,
     since: Instant,
     holder: &'static Location<'static>,
+    /// A destructor may take the lock while an unrelated panic unwinds.
+    was_panicking: bool,
 }
 
 impl<T> TimedLock<T> {
@@ -33,28 +38,32 @@ impl<T> TimedLock<T> {
         Self(Mutex::new(Timed {
             value,
             holds: Histogram::default(),
+            has_panicked: false,
         }))
     }
 
     /// A panic under the lock makes Raft stop the node at the next entry. Until then the state may still be read.
     #[track_caller]
     pub fn lock(&self) -> TimedGuard<'_, T> {
-        let timed = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let timed = self.0.lock();
         TimedGuard {
             timed,
             since: Instant::now(),
             holder: Location::caller(),
+            was_panicking: thread::panicking(),
         }
-    }
-
-    /// Whether a holder has panicked.
-    pub(crate) fn is_poisoned(&self) -> bool {
-        self.0.is_poisoned()
     }
 
     /// The duration of every hold so far.
     pub fn holds(&self) -> Histogram {
         self.lock().timed.holds.clone()
+    }
+}
+
+impl<T> TimedGuard<'_, T> {
+    /// Whether an earlier holder has panicked.
+    pub(crate) fn is_poisoned(&self) -> bool {
+        self.timed.has_panicked
     }
 }
 
@@ -74,6 +83,8 @@ impl<T> DerefMut for TimedGuard<'_, T> {
 
 impl<T> Drop for TimedGuard<'_, T> {
     fn drop(&mut self) {
+        self.timed.has_panicked |= thread::panicking() && !self.was_panicking;
+
         let held = self.since.elapsed();
         self.timed.holds.add(held);
 
@@ -98,7 +109,7 @@ mod tests {
         *lock.lock() += 1;
 
         let guard = lock.lock();
-        std::thread::sleep(Duration::from_millis(5));
+        thread::sleep(Duration::from_millis(5));
         drop(guard);
 
         let holds = lock.holds();
@@ -109,12 +120,12 @@ mod tests {
     #[test]
     fn the_value_can_be_read_after_a_panic() {
         let lock = TimedLock::new(7);
-        let panicked = std::panic::catch_unwind(|| {
+        let panicked = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| {
             let _guard = lock.lock();
             panic!("under the lock");
-        });
+        }));
 
-        assert!(panicked.is_err() && lock.is_poisoned());
+        assert!(panicked.is_err() && lock.lock().is_poisoned());
         assert_eq!(*lock.lock(), 7);
     }
 }

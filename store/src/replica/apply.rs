@@ -4,7 +4,9 @@ use std::sync::Arc;
 
 use leasehold_proto::types::LogIndex;
 use leasehold_proto::v1::RaftLineage;
-use leasehold_store_core::machine::{CommandBatch, FORMAT_VERSION, Machine, Outcome, lease_of_row};
+use leasehold_store_core::machine::{
+    CommandBatch, CommandError, FORMAT_VERSION, Machine, Outcome, ParsedNetworks, lease_of_row,
+};
 use leasehold_store_core::row::RowError;
 use leasehold_store_raft::{AppliedEntry, Replicated, SideRecord};
 
@@ -16,14 +18,26 @@ use crate::search::SearchIndex;
 impl Replicated for Replica {
     type Outcome = Vec<Outcome>;
     type State = Machine;
+    type Entry = Result<(CommandBatch, ParsedNetworks), CommandError>;
     const FORMAT: u32 = FORMAT_VERSION;
+
+    fn prepare(payload: &[u8]) -> Self::Entry {
+        let batch = CommandBatch::decode(payload)?;
+        let networks = ParsedNetworks::of(&batch);
+        Ok((batch, networks))
+    }
 
     /// # Panics
     /// If this binary cannot apply the entry, since only a panic keeps it from counting as applied. The reason is
     /// first published in `fatal_error`, and Raft then stops the node.
-    fn apply(&mut self, log_index: u64, _term: u64, payload: &[u8]) -> AppliedEntry<Vec<Outcome>> {
-        let batch = match CommandBatch::decode(payload) {
-            Ok(batch) => batch,
+    fn apply(
+        &mut self,
+        log_index: u64,
+        _term: u64,
+        entry: &mut Self::Entry,
+    ) -> AppliedEntry<Vec<Outcome>> {
+        let (batch, networks) = match entry {
+            Ok(prepared) => prepared,
             Err(error) => {
                 let reason = format!("log entry {log_index}: {error}");
                 tracing::error!(event = "store_stops", %reason, "the store node is shutting down");
@@ -35,10 +49,9 @@ impl Replicated for Replica {
         let known_losses = self.machine.data_loss().len();
         self.last_unix_ms = batch.unix_ms;
         let known_event = self.machine.last_event();
-        let (mut applied, changes) = match self.history {
-            None => (self.machine.apply(index, &batch), Vec::new()),
-            Some(_) => self.machine.apply_with_changes(index, &batch),
-        };
+        let (mut applied, changes) =
+            self.machine
+                .apply_parsed(index, batch, networks, self.history.is_some());
         for violation in &applied.violations {
             // Log reference: A store node found an inconsistency in its state, and skipped the affected record. It
             // keeps running. Save a backup, and report a bug with this message.
@@ -68,7 +81,7 @@ impl Replicated for Replica {
         self.recent
             .applied(self.entry_stamp(), std::mem::take(&mut applied.held));
         if self.machine.pending_zones().next().is_some() {
-            self.dns_wake.notify_one();
+            self.dns.wake.notify_one();
         }
         if self.manager.is_leading() {
             self.report_data_loss(known_losses);

@@ -20,6 +20,7 @@ mod command;
 mod error;
 mod format;
 mod outcome;
+mod prepared;
 mod replica;
 mod rules;
 mod tables;
@@ -41,6 +42,7 @@ pub use outcome::{
     Applied, Audience, Change, ChangedRecord, CredentialRefusal, DeclareRefusal, Event, HeldChange,
     NetworkRefusal, Outcome, OverrideRefusal, ReconfigureRefusal, RecordKey,
 };
+pub use prepared::ParsedNetworks;
 pub use replica::hooks::hook_event_type;
 pub use replica::pool_view::{ClosedUntil, PoolFill, PoolShare, PoolView};
 pub use replica::queries::{RangeStatus, RangeView, SessionView};
@@ -53,7 +55,8 @@ pub use rules::hosts::obstacles::Obstacle;
 pub use rules::leases::adoption::Promiser;
 pub use rules::names::{NAMES_PER_BATCH, NameJob};
 pub use rules::network::acceptance::accept_network;
-pub use rules::network::versions::{SOURCE_BYTES_MAX, is_same_network};
+pub use rules::network::consequences::Preview;
+pub use rules::network::versions::{ActiveNetwork, SOURCE_BYTES_MAX, is_same_network};
 pub(crate) use rules::recovery::data_loss::SessionOrigin;
 pub use tables::{
     Conflict, ConflictKind, Counters, DataLoss, EVENTS_MAX, Hook, HookEvent, HookTable,

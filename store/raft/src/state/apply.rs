@@ -12,6 +12,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Instant;
 
+use bytes::Bytes;
 use futures::{Stream, TryStreamExt};
 use leasehold_store_core::row::Rows;
 use openraft::OptionalSend;
@@ -23,11 +24,15 @@ use super::writer::StateWriter;
 use crate::codec::StateMark;
 use crate::log::synced::Synced;
 use crate::replica::{AnyReplica, LoadError};
+use crate::replicated::AppliedEntry;
 use crate::rocks::{DataDir, DiskError, DiskLimits};
 use crate::types::{
     ApplyResponse, CommittedLeaderId, EntryPayload, LogId, Membership, SnapshotMeta,
     StoredMembership, Types,
 };
+
+/// An entry of this size, such as a network with a thousand links, would hold up the other tasks of its thread.
+const LARGE_ENTRY_BYTES: usize = 256 << 10;
 
 type OurSnapshot = Snapshot<CommittedLeaderId, Membership, SnapshotData>;
 
@@ -122,6 +127,28 @@ impl ReplicatedStateMachine {
         Ok(())
     }
 
+    async fn apply_payload(
+        &mut self,
+        id: LogId,
+        payload: Bytes,
+    ) -> io::Result<AppliedEntry<ApplyResponse>> {
+        let is_large = payload.len() >= LARGE_ENTRY_BYTES;
+        let replica = Arc::clone(&self.replica);
+        let apply = move || {
+            // openraft reports an error of this task, but not a panic. The node would stay up and apply nothing.
+            let apply = AssertUnwindSafe(|| replica.apply(id.index, id.leader_id.term, &payload));
+            catch_unwind(apply).map_err(|_| {
+                io::Error::other(format!("applying log entry {} panicked", id.index))
+            })?
+        };
+
+        if is_large {
+            blocking(apply).await
+        } else {
+            apply()
+        }
+    }
+
     /// Replaces the whole state with a snapshot. Blocks.
     fn install(
         replica: &dyn AnyReplica,
@@ -174,13 +201,7 @@ impl RaftStateMachine<Types> for ReplicatedStateMachine {
                     (ApplyResponse::default(), Rows::default())
                 }
                 EntryPayload::Normal(payload) => {
-                    // openraft reports an error of this task, but not a panic. The node would stay up and apply nothing.
-                    let apply = AssertUnwindSafe(|| {
-                        self.replica.apply(id.index, id.leader_id.term, &payload.0)
-                    });
-                    let applied = catch_unwind(apply).map_err(|_| {
-                        io::Error::other(format!("applying log entry {} panicked", id.index))
-                    })??;
+                    let applied = self.apply_payload(id, payload.0).await?;
                     (applied.outcome, applied.rows)
                 }
             };

@@ -74,9 +74,15 @@ pub(crate) const BULK: &[u8] = b"bulk";
 impl Replicated for Counter {
     type Outcome = u64;
     type State = Self;
+    type Entry = Vec<u8>;
     const FORMAT: u32 = 1;
 
-    fn apply(&mut self, log_index: u64, _term: u64, payload: &[u8]) -> AppliedEntry<u64> {
+    fn prepare(payload: &[u8]) -> Vec<u8> {
+        payload.to_vec()
+    }
+
+    fn apply(&mut self, log_index: u64, _term: u64, entry: &mut Vec<u8>) -> AppliedEntry<u64> {
+        let payload = entry.as_slice();
         if let Some(pause) = self.pause.take() {
             // Let this thread's other tasks keep running.
             let _ = tokio::task::block_in_place(|| pause.recv_timeout(TIMEOUT));

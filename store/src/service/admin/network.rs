@@ -9,8 +9,8 @@ use leasehold_proto::frontend_level::FrontendLevel;
 use leasehold_proto::v1;
 use leasehold_proto_grpc::identity::{Caller, Identity};
 use leasehold_store_core::machine::{
-    Command, Machine, NetworkRefusal, Outcome, SOURCE_BYTES_MAX, accept_network, check_store_hosts,
-    is_same_network,
+    Command, Machine, NetworkRefusal, Outcome, Preview, SOURCE_BYTES_MAX, accept_network,
+    check_store_hosts, is_same_network,
 };
 use prost::Message;
 use std::sync::Arc;
@@ -190,9 +190,10 @@ impl AdminService {
 
     /// Adds a frontend that has joined to the active configuration, if that has a place for it.
     pub(crate) async fn enlist_frontend(&self, frontend: &Identity) -> Result<(), Status> {
-        let Some(active) = self.replica.lock().machine.written_network() else {
+        let Some(active) = self.replica.lock().machine.active_network() else {
             return Ok(());
         };
+        let active = active.to_written();
         let mut network = active.clone();
         if !add_frontend(&mut network, frontend.name()) || network == active {
             return Ok(());
@@ -244,27 +245,56 @@ impl AdminService {
         }
     }
 
-    /// Checks a valid configuration against the store's hosts, and returns warnings about them.
-    async fn check_hosts(
+    /// The concrete form of a valid configuration.
+    async fn expand(
         &self,
         written: &v1::Network,
         accepted: &Arc<Network>,
-    ) -> Result<Vec<String>, Status> {
-        let mut concrete = Arc::clone(accepted);
-        if written.auto.is_some() {
-            let expanded = self.replica.lock().machine.expand(written);
-            let parse = move || {
-                let lines = |errors: Vec<_>| errors.iter().map(ToString::to_string).collect();
-                Network::from_wire(&expanded)
-                    .map_err(|errors| NetworkRefusal::Invalid(lines(errors)))
-            };
-            concrete = Arc::new(in_background(parse).await?);
+    ) -> Result<Arc<Network>, Status> {
+        if written.auto.is_none() {
+            return Ok(Arc::clone(accepted));
         }
+
+        let expanded = self.replica.lock().machine.expand(written);
+        in_background(move || match Network::from_wire(&expanded) {
+            Ok(network) => Ok(Arc::new(network)),
+            Err(errors) => Err(NetworkRefusal::Invalid(
+                errors.iter().map(ToString::to_string).collect(),
+            )),
+        })
+        .await
+    }
+
+    /// The pools whose leases would end or move to another server.
+    async fn preview(
+        &self,
+        concrete: Arc<Network>,
+        moves: Vec<[Arc<Host>; 2]>,
+    ) -> Result<Vec<v1::PoolChange>, Status> {
+        let replica = Arc::clone(&self.replica);
+        in_background(move || {
+            let Some(old) = replica.lock().machine.network().cloned() else {
+                return Ok(Vec::new());
+            };
+
+            let mut preview = Preview::new(&old, concrete.to_wire(), &moves);
+            while replica.lock().machine.continue_preview(&mut preview) {}
+            Ok(preview.into_changes())
+        })
+        .await
+    }
+
+    /// Checks a valid configuration against the store's hosts, and returns warnings about them.
+    async fn check_hosts(
+        &self,
+        accepted: &Arc<Network>,
+        concrete: &Arc<Network>,
+    ) -> Result<Vec<String>, Status> {
         let (old, renumbered) = {
             let machine = &self.replica.lock().machine;
             (
                 machine.network().cloned(),
-                machine.fit_hosts(&concrete).map_err(refusal)?,
+                machine.fit_hosts(concrete).map_err(refusal)?,
             )
         };
         let mut hosts: Vec<Arc<Host>> = Vec::new();
@@ -290,6 +320,7 @@ impl AdminService {
             tokio::task::yield_now().await;
         }
         let accepted = Arc::clone(accepted);
+        let concrete = Arc::clone(concrete);
         in_background(move || {
             if let Some(old) = old {
                 check_store_hosts(&old, &hosts, &concrete, &renumbered)?;
@@ -321,17 +352,26 @@ impl AdminService {
             machine
                 .check_expected(request.expected_version)
                 .map_err(refusal)?;
-            machine.written_network()
+            machine.active_network()
         };
         let mut network = request.network.clone().unwrap_or_default();
         let (network, checked, unchanged) = in_background(move || {
+            let active = active.map(|active| active.to_written());
             complete(&mut network, active.as_ref());
             let checked = Arc::new(accept_network(network.clone())?);
             let unchanged = active.is_some_and(|active| is_same_network(active, &network));
             Ok((network, checked, unchanged))
         })
         .await?;
-        let host_warnings = self.check_hosts(&network, &checked).await?;
+        let concrete = self.expand(&network, &checked).await?;
+        let host_warnings = self.check_hosts(&checked, &concrete).await?;
+
+        let moves = self.replica.lock().machine.renumbered_hosts(&concrete);
+        let changes = if unchanged {
+            Vec::new()
+        } else {
+            self.preview(concrete, moves.clone()).await?
+        };
 
         let replica = self.replica.lock();
         let machine = &replica.machine;
@@ -362,13 +402,7 @@ impl AdminService {
         } else {
             None
         };
-        let moves = machine.renumbered_hosts(&network);
         let displaced = describe_displaced(machine, &checked, &moves);
-        let changes = if unchanged {
-            Vec::new()
-        } else {
-            machine.consequences(&network)
-        };
         let links = network
             .links
             .iter()
@@ -398,21 +432,20 @@ impl AdminService {
 
     /// Returns the given version of the configuration, or the active one for 0.
     pub(super) fn network_of(&self, version: u64) -> Result<v1::Network, Status> {
-        let replica = self.replica.lock();
-        let machine = &replica.machine;
-        let Some(active) = machine.network() else {
+        let Some(active) = self.replica.lock().machine.active_network() else {
             let message =
                 "no network configuration has been applied yet: run `leasehold network apply FILE`";
             return Err(Status::not_found(message));
         };
-        let network = if version == 0 {
-            machine.written_network()
-        } else {
-            machine.version(version)
-        };
-        network.ok_or_else(|| {
-            let numbers = || machine.versions().map(|(number, _)| number);
-            Status::not_found(errors::no_version(version, active.version, numbers()))
+        if version == 0 {
+            return Ok(active.to_written());
+        }
+
+        let machine = &self.replica.lock().machine;
+        machine.version(version).ok_or_else(|| {
+            let current = machine.network().map_or(0, |network| network.version);
+            let numbers = machine.versions().map(|(number, _)| number);
+            Status::not_found(errors::no_version(version, current, numbers))
         })
     }
 

@@ -10,46 +10,62 @@ use leasehold_store_core::machine::{Machine, PoolShare, PoolView};
 use crate::clock;
 use crate::replica::{Replica, SharedReplica};
 
-/// Pools whose shares are counted while the lock is held.
+/// Pools that are read while the lock is held.
 const POOLS_PER_LOCK: usize = 256;
+
+/// Reads the pools a page at a time, so that the caller can release the lock in between.
+pub(crate) struct Pages {
+    next: Option<PoolId>,
+}
+
+impl Pages {
+    pub(crate) fn new() -> Self {
+        Self {
+            next: Some(PoolId(0)),
+        }
+    }
+
+    pub(crate) fn is_finished(&self) -> bool {
+        self.next.is_none()
+    }
+
+    pub(crate) fn read(&mut self, machine: &Machine) -> Vec<PoolView> {
+        let Some(first) = self.next else {
+            return Vec::new();
+        };
+
+        let mut views = machine.pool_views_from(first);
+        let page = views.by_ref().take(POOLS_PER_LOCK).collect();
+        self.next = views.next().map(|view| view.id);
+        page
+    }
+}
 
 /// All pool generations, sorted by name and ID, with the latest count of slots set aside.
 pub(super) async fn pools(replica: &SharedReplica) -> v1::ListPoolsAnswer {
-    let (mut pools, cluster_time_ms) = {
-        let replica = replica.lock();
-        let pools: Vec<_> = replica
-            .machine
-            .pool_views()
-            .map(|view| info(&replica, &view, false))
-            .collect();
-        (
-            with_groups(&replica.machine, pools),
-            replica.time().as_millis(),
-        )
-    };
-    for page in pools.chunks_mut(POOLS_PER_LOCK) {
+    let mut pools = Vec::new();
+    let mut pages = Pages::new();
+    while !pages.is_finished() {
         tokio::task::yield_now().await;
+
         let replica = replica.lock();
         let down = down_sessions(&replica);
-        for pool in page {
-            pool.withheld = withheld(&replica, PoolId(pool.id), &down);
-            pool.shares = replica
-                .machine
-                .pool_shares(PoolId(pool.id))
-                .into_iter()
-                .map(share)
-                .collect();
-            pool.set_aside = replica
-                .full_pools
-                .set_aside(PoolId(pool.id))
-                .try_into()
-                .unwrap_or(u64::MAX);
+        for view in pages.read(&replica.machine) {
+            let set_aside = replica.full_pools.set_aside(view.id);
+            pools.push(v1::PoolInfo {
+                withheld: withheld(&replica, view.id, &down),
+                set_aside: set_aside.try_into().unwrap_or(u64::MAX),
+                ..info(&replica, &view, true)
+            });
         }
     }
     pools.sort_by(|a, b| (&a.name, a.id).cmp(&(&b.name, b.id)));
+
+    let replica = replica.lock();
+    add_groups(&replica.machine, &mut pools);
     v1::ListPoolsAnswer {
         pools,
-        cluster_time_ms,
+        cluster_time_ms: replica.time().as_millis(),
     }
 }
 
@@ -66,9 +82,9 @@ pub(super) fn committed(replica: &Replica) -> Vec<v1::PoolInfo> {
 
 /// Like [`pools`], but cheap enough for every scrape. Counting shares scans a pool's leases, so it is done only where
 /// closed ranges or a down frontend may leave too little for new clients.
-pub(crate) fn for_metrics(replica: &Replica) -> Vec<v1::PoolInfo> {
+pub(crate) fn for_metrics(replica: &Replica, views: &[PoolView]) -> Vec<v1::PoolInfo> {
     let down = down_sessions(replica);
-    let pools = replica.machine.pool_views().map(|view| {
+    let pools = views.iter().map(|view| {
         let set_aside = replica.full_pools.set_aside(view.id);
         let leases: u128 = view
             .leases
@@ -84,20 +100,19 @@ pub(crate) fn for_metrics(replica: &Replica) -> Vec<v1::PoolInfo> {
                 Vec::new()
             },
             set_aside: set_aside.try_into().unwrap_or(u64::MAX),
-            ..info(replica, &view, is_tight)
+            ..info(replica, view, is_tight)
         }
     });
-    with_groups(&replica.machine, pools.collect())
+    pools.collect()
 }
 
-fn with_groups(machine: &Machine, mut pools: Vec<v1::PoolInfo>) -> Vec<v1::PoolInfo> {
+pub(crate) fn add_groups(machine: &Machine, pools: &mut [v1::PoolInfo]) {
     let groups = machine.pool_groups();
-    for pool in &mut pools {
+    for pool in pools {
         if let Some(group) = groups.get(&PoolId(pool.id)) {
             (*group).clone_into(&mut pool.group);
         }
     }
-    pools
 }
 
 fn info(replica: &Replica, view: &PoolView, with_shares: bool) -> v1::PoolInfo {
@@ -191,13 +206,7 @@ fn share(share: PoolShare) -> v1::PoolShare {
 
 /// Lease counts across all pools, in state order.
 pub(super) fn lease_totals(machine: &Machine) -> Vec<v1::StateCount> {
-    let mut all = LeaseState::ALL.map(|state| (state, 0));
-    for view in machine.pool_views() {
-        for ((_, total), (_, count)) in all.iter_mut().zip(view.leases) {
-            *total += count;
-        }
-    }
-    all.iter().map(state_count).collect()
+    machine.lease_totals().iter().map(state_count).collect()
 }
 
 fn state_count((state, count): &(LeaseState, u64)) -> v1::StateCount {

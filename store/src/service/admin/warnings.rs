@@ -271,8 +271,13 @@ fn unserved_links(replica: &Replica) -> Vec<String> {
 
 /// Pools that are full or nearly full, unless others stand in for them.
 fn full_pools(replica: &Replica) -> Vec<Warning> {
-    let groups = replica.machine.pool_groups();
     let fills = || replica.full_pools.fills(&replica.machine);
+    // Grouping thousands of pools takes much longer than this.
+    if !fills().any(|pool| pool.reaches(NEARLY_FULL_PERCENT)) {
+        return Vec::new();
+    }
+
+    let groups = replica.machine.pool_groups();
     let with_room: BTreeSet<_> = fills()
         .filter(|pool| !pool.reaches(NEARLY_FULL_PERCENT))
         .map(|pool| groups.get(&pool.id))

@@ -228,7 +228,8 @@ impl World {
 
     /// Records a configuration that came from restored data or a handover.
     pub(super) fn record_restored_network(&mut self) {
-        if let Some(network) = self.store.reference.written_network() {
+        if let Some(active) = self.store.reference.active_network() {
+            let network = active.to_written();
             self.record_unsettled(&network);
             self.operator.active = Some(network);
         }

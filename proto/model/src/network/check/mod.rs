@@ -9,6 +9,7 @@ mod hosts;
 mod lifetimes;
 mod links;
 mod names;
+mod numbering;
 mod options;
 mod overlaps;
 mod pools;
@@ -20,6 +21,7 @@ mod vendor_merge;
 #[cfg(test)]
 mod tests;
 
+pub use numbering::ServerIds;
 pub use pools::stored_pool;
 
 use super::error::{Item, NetworkError};
@@ -28,7 +30,6 @@ use crate::options::{DefinitionError, Dictionary};
 use checker::Checker;
 use leasehold_proto::convert;
 use leasehold_proto::lifetimes::Timing;
-use leasehold_proto::types::PoolId;
 use leasehold_proto::v1;
 use prost::Message;
 
@@ -166,32 +167,6 @@ impl Network {
                 c.errors.extend(others);
                 Err(c.errors)
             }
-        }
-    }
-
-    /// Gives each pool its id, in file order. The result is that of [`Self::from_wire`] for a file with these ids,
-    /// which takes much longer in a large network.
-    ///
-    /// # Errors
-    /// The ids make the configuration too large.
-    pub fn with_pool_ids(mut self, ids: &[PoolId]) -> Result<Self, Vec<NetworkError>> {
-        for id in self
-            .relationships
-            .iter_mut()
-            .flat_map(|relationship| &mut relationship.pools)
-        {
-            *id = ids[self.indexes.pools[id]];
-        }
-        for ((pool, wire), id) in self.pools.iter_mut().zip(&mut self.wire.pools).zip(ids) {
-            (pool.id, wire.id) = (*id, id.0);
-        }
-        self.indexes.pools = ids.iter().copied().zip(0..).collect();
-        let mut c = Checker::new(&self.wire);
-        check_size(&mut c, &self.wire);
-        if c.errors.is_empty() {
-            Ok(self)
-        } else {
-            Err(c.errors)
         }
     }
 

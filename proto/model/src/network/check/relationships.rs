@@ -71,13 +71,7 @@ pub(super) fn check_relationships(
             c.fail(item, "preference", "must be from 0 to 255");
             0
         });
-        if !r.server_duid.is_empty() && !duids.insert(&r.server_duid) {
-            c.fail(
-                item,
-                "server_duid",
-                "already used by another relationship; each needs a unique server DUID",
-            );
-        }
+        check_unique_duid(c, item, r, &mut duids);
         // Use a placeholder if there is no server DUID yet. The store generates one and validates again.
         let duid_bytes: &[u8] = if r.server_duid.is_empty() {
             &[0, 4, 0]
@@ -102,6 +96,22 @@ pub(super) fn check_relationships(
         }
     }
     (out, owner)
+}
+
+pub(super) fn check_unique_duid<'w>(
+    c: &mut Checker,
+    item: Item,
+    relationship: &'w v1::Relationship,
+    seen: &mut BTreeSet<&'w [u8]>,
+) {
+    let duid = relationship.server_duid.as_slice();
+    if !duid.is_empty() && !seen.insert(duid) {
+        c.fail(
+            item,
+            "server_duid",
+            "already used by another relationship; each needs a unique server DUID",
+        );
+    }
 }
 
 fn frontend(c: &mut Checker, item: Item, field: &'static str, name: &str) -> Option<FrontendId> {

@@ -640,12 +640,36 @@ fn newly_reserved_options_are_refused_only_in_new_configurations() {
 }
 
 #[test]
-fn numbering_pools_gives_the_same_network_as_parsing_it_with_their_ids() {
+fn numbering_gives_the_same_network_as_parsing_it_with_its_ids() {
+    use leasehold_proto::types::{Duid, LinkId, PoolId, RelationshipId};
+
     let mut wire = wire();
     fill_defaults(&mut wire);
     let unnumbered = Network::from_wire(&wire).unwrap();
+
+    wire.version = 7;
+    let mut links = Vec::new();
+    for (link, id) in wire.links.iter_mut().zip((1..50).rev()) {
+        link.id = id;
+        links.push(LinkId(id));
+    }
+    let mut servers = Vec::new();
+    for (relationship, id) in wire.relationships.iter_mut().zip(60_u8..) {
+        let duid = Duid::from_ethernet([2, 0, 0, 0, 0, id]);
+        relationship.id = id.into();
+        relationship.server_duid = duid.as_bytes().to_vec();
+        servers.push(super::ServerIds {
+            relationship: RelationshipId(id.into()),
+            duid,
+        });
+    }
     // Each pool gets the other's position.
-    (wire.pools[0].id, wire.pools[1].id) = (2, 1);
-    let ids = [2, 1].map(leasehold_proto::types::PoolId);
-    assert_eq!(unnumbered.with_pool_ids(&ids), Network::from_wire(&wire));
+    wire.pools[0].id = 2;
+    wire.pools[1].id = 1;
+
+    let numbered = unnumbered
+        .with_version(7)
+        .and_then(|network| network.with_link_and_server_ids(&links, &servers))
+        .and_then(|network| network.with_pool_ids(&[PoolId(2), PoolId(1)]));
+    assert_eq!(numbered.unwrap(), Network::from_wire(&wire).unwrap());
 }

@@ -9,6 +9,7 @@ use crate::machine::format::{
     FORMAT_REQUEST_EVENTS, FORMAT_SUBSCRIBERS,
 };
 use crate::machine::outcome::{Applied, Audience, Change, Outcome};
+use crate::machine::prepared::ParsedNetworks;
 use crate::machine::rules::hosts::{edit, fixed_leases, replace};
 use crate::machine::rules::import::{self, Import, import_result};
 use crate::machine::rules::leases::{conflicts, quarantine, update};
@@ -33,7 +34,8 @@ impl Machine {
     /// # Panics
     /// If `index` is not above the last applied index.
     pub fn apply(&mut self, index: LogIndex, batch: &CommandBatch) -> Applied {
-        self.apply_entry(index, batch, false).0
+        self.apply_parsed(index, batch, &mut ParsedNetworks::of(batch), false)
+            .0
     }
 
     /// Like [`Machine::apply`], but also returns the changes for the lease history, in order.
@@ -42,13 +44,16 @@ impl Machine {
         index: LogIndex,
         batch: &CommandBatch,
     ) -> (Applied, Vec<Change>) {
-        self.apply_entry(index, batch, true)
+        self.apply_parsed(index, batch, &mut ParsedNetworks::of(batch), true)
     }
 
-    fn apply_entry(
+    /// Like [`Machine::apply`], for a batch whose networks were parsed beforehand. The changes for the lease history
+    /// are complete only `with_changes`.
+    pub fn apply_parsed(
         &mut self,
         index: LogIndex,
         batch: &CommandBatch,
+        networks: &mut ParsedNetworks,
         with_changes: bool,
     ) -> (Applied, Vec<Change>) {
         assert!(
@@ -79,7 +84,7 @@ impl Machine {
         }
         let mut out = Applied::default();
         for command in &batch.commands {
-            let outcome = self.dispatch(command, &mut out);
+            let outcome = self.dispatch(command, networks, &mut out);
             handover::record_edit(&mut self.cluster, &outcome);
             out.outcomes.push(outcome);
         }
@@ -155,7 +160,12 @@ impl Machine {
         self.session_writer().schedule_sessions();
     }
 
-    fn dispatch(&mut self, command: &Command, out: &mut Applied) -> Outcome {
+    fn dispatch(
+        &mut self,
+        command: &Command,
+        networks: &mut ParsedNetworks,
+        out: &mut Applied,
+    ) -> Outcome {
         match command {
             Command::Bootstrap(params) => self.bootstrap(params),
             Command::ReportSession {
@@ -193,7 +203,7 @@ impl Machine {
                 expected_version,
                 network,
                 about,
-            } => self.apply_network(*expected_version, network, about, out),
+            } => self.apply_network(*expected_version, network, networks.take_next(), about, out),
             Command::SaveSource(source) => versions::save_source(&mut self.cluster, source),
             Command::RestoreRows { first, rows } => self.restore_rows(*first, &rows.0),
             Command::DeclareDown { frontend, newest } => {

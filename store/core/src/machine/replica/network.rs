@@ -5,7 +5,9 @@ use crate::machine::format::{FORMAT_POOL_WAITS, STEP_MAX};
 use crate::machine::outcome::{Applied, Audience, NetworkRefusal, Outcome, invalid};
 use crate::machine::rules::hosts::lookup::{self, Renumbered};
 use crate::machine::rules::hosts::{edit, renumber};
-use crate::machine::rules::network::versions::{self, clear_ids};
+use crate::machine::rules::network::acceptance::{parse_unnumbered, parse_written};
+use crate::machine::rules::network::consequences::Preview;
+use crate::machine::rules::network::versions::{self, ActiveNetwork, clear_ids};
 use crate::machine::rules::network::{cleanup, install, rebalance};
 use crate::machine::rules::recovery::holds::{self, Origin};
 use crate::machine::rules::recovery::old_promises;
@@ -23,6 +25,7 @@ impl Machine {
         &mut self,
         expected_version: u64,
         wire: &v1::Network,
+        parsed: Result<Network, NetworkRefusal>,
         about: &v1::VersionNote,
         out: &mut Applied,
     ) -> Outcome {
@@ -33,8 +36,9 @@ impl Machine {
             return Outcome::NetworkRefused(refusal);
         }
         let current = self.cluster.network.as_ref().map_or(0, |n| n.version);
-        let numbered = rebalance::expand_network(&self.cluster, &self.sessions, &self.pools, wire)
-            .and_then(|wire| self.number_network(wire, current + 1));
+        let numbered = parsed
+            .and_then(|written| self.expand_parsed(written))
+            .and_then(|concrete| self.number_network(concrete, current + 1));
         match numbered {
             Ok(network) => {
                 let old = &self.cluster.old_frontends;
@@ -71,10 +75,7 @@ impl Machine {
         let (wire, written) = (old.to_wire(), old.to_unexpanded_wire());
         let newest_id = wire.relationships.iter().map(|r| r.id).max().unwrap_or(0);
         let is_sane = wire.auto.is_none() && newest_id < u32::MAX / 2 && old.version < u64::MAX / 2;
-        if !is_sane
-            || rebalance::expand_network(&self.cluster, &self.sessions, &self.pools, &written)
-                .is_err()
-        {
+        if !is_sane || parse_written(&written).is_err() {
             return;
         }
         // Server DUIDs are derived from ids, which must not be used again.
@@ -91,7 +92,9 @@ impl Machine {
         let version = old
             .version
             .max(self.cluster.network.as_ref().map_or(0, |n| n.version) + 1);
-        let Ok(network) = self.number_network(wire.clone(), version) else {
+        let numbered = parse_unnumbered(wire.clone())
+            .and_then(|concrete| self.number_network(concrete, version));
+        let Ok(network) = numbered else {
             return;
         };
         self.activate_network(network, versions::unexpanded(&written), out);
@@ -105,35 +108,30 @@ impl Machine {
         versions::save_version(&mut self.cluster, about);
     }
 
-    /// Gives a version and ids to a concrete configuration, and validates it.
+    /// Replaces `[auto]` with relationships, which depend on the frontends that are up.
+    fn expand_parsed(&self, written: Network) -> Result<Network, NetworkRefusal> {
+        if written.auto.is_none() {
+            return Ok(written);
+        }
+        parse_unnumbered(self.expand(written.to_wire()))
+    }
+
+    /// Gives a version and ids to a concrete configuration.
     fn number_network(
         &mut self,
-        mut wire: v1::Network,
+        network: Network,
         version: u64,
     ) -> Result<(Network, Renumbered), NetworkRefusal> {
-        wire.version = version;
-        clear_ids(&mut wire);
-        let (last_id, relationships) = (self.cluster.next_id, wire.relationships.clone());
-        install::number_links_and_relationships(
+        // A configuration that is invalid even without ids must not use up any.
+        let network = network.with_version(version).map_err(invalid)?;
+        let renumbered = self.fit_hosts(&network)?;
+
+        let network = install::number_links_and_relationships(
             &mut self.cluster,
             &self.sessions,
             &self.pools,
-            &mut wire,
-        );
-        // Parsing takes most of the time, so a valid configuration is parsed only once.
-        let parsed = Network::from_wire(&wire);
-        // A configuration that is invalid even without ids and generated DUIDs must not use up any.
-        let next_id = std::mem::replace(&mut self.cluster.next_id, last_id);
-        let renumbered = match &parsed {
-            Ok(network) => self.fit_hosts(network)?,
-            Err(_) => {
-                wire.relationships = relationships;
-                clear_ids(&mut wire);
-                self.fit_hosts(&Network::from_wire(&wire).map_err(invalid)?)?
-            }
-        };
-        self.cluster.next_id = next_id;
-        let network = parsed.map_err(invalid)?;
+            network,
+        )?;
         let numbered = install::number_pools(
             &mut self.cluster,
             &self.pools,
@@ -219,7 +217,7 @@ impl Machine {
             .written
             .as_deref()
             .and_then(versions::unexpanded);
-        match self.number_network(next, version) {
+        match parse_unnumbered(next).and_then(|next| self.number_network(next, version)) {
             Ok(network) => {
                 Outcome::Rebalanced(Some(self.activate_network(network, unexpanded, out)))
             }
@@ -259,22 +257,24 @@ impl Machine {
         self.pools.more_to_settle = budget == 0;
     }
 
-    /// The hosts, in the store or the file, whose suffixes resolve differently under a valid configuration. Each is
-    /// given before and after the change.
+    /// The hosts, in the store or the file, whose suffixes resolve differently under a concrete configuration. Each
+    /// is given before and after the change.
     #[must_use]
-    pub fn renumbered_hosts(&self, written: &v1::Network) -> Vec<[Arc<Host>; 2]> {
-        let has_suffixes = self.hosts.with_suffixes().next().is_some()
-            || written.hosts.iter().any(|host| !host.suffixes.is_empty());
-        if !has_suffixes {
-            return Vec::new();
+    pub fn renumbered_hosts(&self, new: &Network) -> Vec<[Arc<Host>; 2]> {
+        match &self.cluster.network {
+            Some(old) => renumber::preview(&self.hosts, old, new),
+            None => Vec::new(),
         }
-        let Some(old) = &self.cluster.network else {
-            return Vec::new();
-        };
-        let Ok(new) = Network::from_wire(&self.expand(written)) else {
-            return Vec::new();
-        };
-        renumber::preview(&self.hosts, old, &new)
+    }
+
+    /// Runs one bounded step of a preview. Returns whether more remain.
+    pub fn continue_preview(&self, preview: &mut Preview<'_>) -> bool {
+        preview.step(&self.cluster, &self.pools, &self.leases, &self.reservations)
+    }
+
+    #[must_use]
+    pub fn active_network(&self) -> Option<ActiveNetwork> {
+        ActiveNetwork::of(&self.cluster)
     }
 
     /// The files from which a retained version was applied, if they are stored.

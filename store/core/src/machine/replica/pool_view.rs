@@ -212,7 +212,27 @@ impl Machine {
 
     /// All pool generations, ordered by id.
     pub fn pool_views(&self) -> impl Iterator<Item = PoolView> {
-        self.pools.values().map(|p| self.pool_view(p))
+        self.pool_views_from(PoolId(0))
+    }
+
+    /// The pool generations with this id or a higher one.
+    pub fn pool_views_from(&self, first: PoolId) -> impl Iterator<Item = PoolView> {
+        self.pools
+            .range(first..)
+            .map(|(_, state)| self.pool_view(state))
+    }
+
+    /// The number of lease records in each state, across all pools.
+    #[must_use]
+    pub fn lease_totals(&self) -> Vec<(LeaseState, u64)> {
+        let mut totals = LeaseState::ALL.map(|state| (state, 0));
+        for id in self.pools.keys() {
+            let leases = self.leases.of_pool(*id);
+            for (state, total) in &mut totals {
+                *total += leases.in_state(*state);
+            }
+        }
+        totals.into()
     }
 
     /// How many of the slots that a pool offers lie in owned ranges, including ranges of former pools.

@@ -11,7 +11,7 @@ use crate::machine::rules::import::import_result;
 use crate::machine::rules::leases::adoption::{self, Promiser};
 use crate::machine::rules::membership;
 use crate::machine::rules::names::{self, NameJob};
-use crate::machine::rules::network::{consequences, rebalance, versions};
+use crate::machine::rules::network::{rebalance, versions};
 use crate::machine::tables::{Conflict, Counters, NameCounts, RangeUse, WaitEnd, ZoneQueues};
 use leasehold_model::host::{Host, HostKey, Reservation};
 use leasehold_model::lookup::AnswerKeys;
@@ -535,26 +535,6 @@ impl Machine {
     #[must_use]
     pub fn name_counts(&self) -> NameCounts {
         self.dns.counts()
-    }
-
-    /// The active pools whose leases would end or move to another server under this configuration.
-    #[must_use]
-    pub fn consequences(&self, written: &v1::Network) -> Vec<v1::PoolChange> {
-        consequences::preview(
-            &self.cluster,
-            &self.sessions,
-            &self.pools,
-            &self.leases,
-            &self.reservations,
-            written,
-            &self.renumbered_hosts(written),
-        )
-    }
-
-    /// The configuration as written, with the ids and server DUIDs that the store assigned.
-    #[must_use]
-    pub fn written_network(&self) -> Option<v1::Network> {
-        versions::written_network(&self.cluster)
     }
 
     /// Whether a rebalancing step is pending, in which case the leader proposes

@@ -42,18 +42,30 @@ mod sessions;
 mod unconfirmed;
 mod versions;
 
-use super::{Machine, NetworkRefusal};
+use super::{Machine, NetworkRefusal, Preview};
+use leasehold_model::network::Network;
 use leasehold_proto::v1;
 
 impl Machine {
+    fn concrete(&self, wire: &v1::Network) -> Network {
+        Network::from_wire(&self.expand(wire)).unwrap()
+    }
+
+    /// All steps of a configuration's preview.
+    fn consequences(&self, wire: &v1::Network) -> Vec<v1::PoolChange> {
+        let new = self.concrete(wire);
+        let renumbered = self.renumbered_hosts(&new);
+        let mut preview = Preview::new(self.network().unwrap(), new.to_wire(), &renumbered);
+        while self.continue_preview(&mut preview) {}
+        preview.into_changes()
+    }
+
     /// The checks that the leader makes before it proposes a configuration.
     fn check_network(&self, wire: &v1::Network) -> Result<(), NetworkRefusal> {
         super::accept_network(wire.clone())?;
-        let new = leasehold_model::network::Network::from_wire(&self.expand(wire)).unwrap();
-        let (renumbered, hosts) = (
-            self.fit_hosts(&new)?,
-            Vec::from_iter(self.hosts_after("").cloned()),
-        );
+        let new = self.concrete(wire);
+        let renumbered = self.fit_hosts(&new)?;
+        let hosts = Vec::from_iter(self.hosts_after("").cloned());
         self.network().map_or(Ok(()), |old| {
             super::check_store_hosts(old, &hosts, &new, &renumbered)
         })

@@ -150,14 +150,14 @@ fn fo_102_pools_of_explicit_relationships_are_not_sharded() {
 fn written_network_round_trips_without_rebalancing() {
     let mut fx = Fixture::new();
     fx.configure(&auto_network(&["a", "b", "c"]));
-    let written = fx.machine.written_network().unwrap();
+    let written = fx.machine.active_network().unwrap().to_written();
     assert_eq!(written.auto.as_ref().unwrap().frontends, ["a", "b", "c"]);
     assert_eq!(written.pools.len(), 1);
     let (before, ids) = (partners(&fx), fx.machine.network().unwrap().pools.clone());
     fx.configure(&written);
     assert_eq!(partners(&fx), before);
     assert_eq!(fx.machine.network().unwrap().pools, ids);
-    let again = fx.machine.written_network().unwrap();
+    let again = fx.machine.active_network().unwrap().to_written();
     assert_eq!(
         v1::Network {
             version: written.version,

@@ -227,7 +227,7 @@ fn fo_907_format_4_a_pool_waits_if_a_former_one_had_some_of_its_addresses() {
     let mut old = whole_link();
     let a = old.open("a");
     old.grant(a, 1);
-    let mut wire = old.machine.written_network().unwrap();
+    let mut wire = old.machine.active_network().unwrap().to_written();
     wire.pools[0].range_bits = Some(20);
     old.configure(&wire);
     assert_eq!(

@@ -1,16 +1,13 @@
 //! Previews a configuration's effect on clients.
 //!
-//! Runs under the lock, so it scans only the parts of pools that change.
+//! Each step runs under the lock, so it scans only the parts of pools that change.
 //!
 //! Not reported: a `leases_per_link` below current usage, pool leases that hosts give up for fixed ones, and clients
 //! that move because another restricted pool admits them.
 
-use super::rebalance::expand_valid;
-use crate::machine::tables::{
-    Cluster, LeaseTable, PoolState, PoolTable, ReservationTable, SessionTable,
-};
+use crate::machine::tables::{Cluster, LeaseTable, PoolState, PoolTable, ReservationTable};
 use leasehold_model::host::Host;
-use leasehold_model::network::resolved_hosts;
+use leasehold_model::network::{Network, resolved_hosts};
 use leasehold_proto::lease::LeaseState;
 use leasehold_proto::types::{PoolId, Prefix};
 use leasehold_proto::{convert, v1};
@@ -29,55 +26,98 @@ struct NewPool<'w> {
 /// By link, kind and length, in the order of addresses.
 type NewPools<'w> = BTreeMap<(&'w str, i32, u32), Vec<NewPool<'w>>>;
 
-/// The active pools whose leases would end or move to another server under this valid configuration.
-pub(crate) fn preview(
-    cluster: &Cluster,
-    sessions: &SessionTable,
-    pools: &PoolTable,
-    leases: &LeaseTable,
-    reservations: &ReservationTable,
-    written: &v1::Network,
-    renumbered: &[[Arc<Host>; 2]],
-) -> Vec<v1::PoolChange> {
-    let concrete = expand_valid(cluster, sessions, pools, written);
-    let active = pools.values().filter(|state| state.retired.is_none());
-    let offers = new_pools(cluster, &concrete);
-    let (same_classes, reserved) = (
-        same_classes(cluster, &concrete),
-        newly_reserved(leases, reservations, &concrete, renumbered),
-    );
-    let (open_before, open) = (
-        open_pools(active.clone().map(|state| &state.wire)),
-        open_pools(&concrete.pools),
-    );
-    let all = active.map(|state| {
-        // Clients that no longer match their pool's classes stay in it unless another pool is open to them.
-        let link = (state.wire.link.as_str(), state.wire.kind);
-        let can_move = open.contains(&link) && !open_before.contains(&link);
-        let same_classes = if can_move {
-            &BTreeSet::new()
-        } else {
-            &same_classes
-        };
-        let offered = offers
-            .get(&shape(&state.wire))
-            .map_or(&[][..], Vec::as_slice);
-        let reserved = reserved.get(&state.pool.id).copied().unwrap_or(0);
-        v1::PoolChange {
-            reserved,
-            ..pool_change(cluster, pools, leases, state, offered, same_classes)
+/// Pools that are compared in one step.
+const POOLS_PER_STEP: usize = 2048;
+
+/// Finds the active pools whose leases would end or move to another server under a valid configuration.
+pub struct Preview<'w> {
+    offers: NewPools<'w>,
+    same_classes: BTreeSet<&'w str>,
+    /// The links and kinds of leases that get their first pool that is open to every new client.
+    newly_open: BTreeSet<(&'w str, i32)>,
+    /// The hosts in the new file and the renumbered ones, until the first step has counted their leases.
+    hosts: Vec<v1::Host>,
+    reserved: BTreeMap<PoolId, u64>,
+    next_pool: PoolId,
+    changes: Vec<v1::PoolChange>,
+}
+
+impl<'w> Preview<'w> {
+    /// Indexes the concrete form of the new configuration, which needs no state.
+    #[must_use]
+    pub fn new(old: &'w Network, new: &'w v1::Network, renumbered: &[[Arc<Host>; 2]]) -> Self {
+        let mut hosts = resolved_hosts(new).into_owned();
+        for [_, after] in renumbered {
+            hosts.push(after.as_ref().into());
         }
-    });
-    all.filter(|pool| pool.run_out + pool.other_server + pool.by_class + pool.reserved > 0)
-        .collect()
+
+        let open_before = open_pools(&old.to_wire().pools);
+        Self {
+            offers: new_pools(old, new),
+            same_classes: same_classes(old, new),
+            newly_open: &open_pools(&new.pools) - &open_before,
+            hosts,
+            reserved: BTreeMap::new(),
+            next_pool: PoolId(0),
+            changes: Vec::new(),
+        }
+    }
+
+    /// Compares the next pools. Returns whether any remain.
+    pub(crate) fn step(
+        &mut self,
+        cluster: &Cluster,
+        pools: &PoolTable,
+        leases: &LeaseTable,
+        reservations: &ReservationTable,
+    ) -> bool {
+        let hosts = std::mem::take(&mut self.hosts);
+        self.reserved
+            .extend(newly_reserved(leases, reservations, &hosts));
+
+        let no_classes = BTreeSet::new();
+        for (visited, (id, state)) in pools.range(self.next_pool..).enumerate() {
+            if visited == POOLS_PER_STEP {
+                self.next_pool = *id;
+                return true;
+            }
+            if state.retired.is_some() {
+                continue;
+            }
+
+            // Clients that no longer match their pool's classes stay in it unless another pool is open to them.
+            let link = (state.wire.link.as_str(), state.wire.kind);
+            let same_classes = if self.newly_open.contains(&link) {
+                &no_classes
+            } else {
+                &self.same_classes
+            };
+            let offered = self
+                .offers
+                .get(&shape(&state.wire))
+                .map_or(&[][..], Vec::as_slice);
+
+            let change = v1::PoolChange {
+                reserved: self.reserved.get(id).copied().unwrap_or(0),
+                ..pool_change(cluster, pools, leases, state, offered, same_classes)
+            };
+            if change.run_out + change.other_server + change.by_class + change.reserved > 0 {
+                self.changes.push(change);
+            }
+        }
+        false
+    }
+
+    /// The affected pools, once all steps have run.
+    #[must_use]
+    pub fn into_changes(self) -> Vec<v1::PoolChange> {
+        self.changes
+    }
 }
 
 /// The classes whose tests are unchanged.
-fn same_classes<'w>(cluster: &Cluster, new: &'w v1::Network) -> BTreeSet<&'w str> {
-    let old = cluster
-        .network
-        .iter()
-        .flat_map(|network| &network.to_wire().classes);
+fn same_classes<'w>(old: &Network, new: &'w v1::Network) -> BTreeSet<&'w str> {
+    let old = old.to_wire().classes.iter();
     let old: BTreeMap<&str, _> = old
         .map(|class| (class.name.as_str(), (&class.tests, &class.test)))
         .collect();
@@ -96,20 +136,12 @@ fn same_classes<'w>(cluster: &Cluster, new: &'w v1::Network) -> BTreeSet<&'w str
 fn newly_reserved(
     leases: &LeaseTable,
     reservations: &ReservationTable,
-    new: &v1::Network,
-    renumbered: &[[Arc<Host>; 2]],
+    hosts: &[v1::Host],
 ) -> BTreeMap<PoolId, u64> {
+    // A renumbered host of the file is listed twice.
+    let by_name: BTreeMap<_, _> = hosts.iter().map(|host| (&host.name, host)).collect();
+
     let mut counts = BTreeMap::new();
-    let in_file = resolved_hosts(new);
-    let moved: Vec<v1::Host> = renumbered
-        .iter()
-        .map(|[_, after]| after.as_ref().into())
-        .collect();
-    let by_name: BTreeMap<_, _> = in_file
-        .iter()
-        .chain(&moved)
-        .map(|host| (&host.name, host))
-        .collect();
     for host in by_name.values() {
         let fixed = host
             .fixed
@@ -203,14 +235,14 @@ fn pool_change(
 }
 
 /// Indexes the pools of the new configuration.
-fn new_pools<'w>(cluster: &'w Cluster, new: &'w v1::Network) -> NewPools<'w> {
+fn new_pools<'w>(old: &'w Network, new: &'w v1::Network) -> NewPools<'w> {
     let mut servers = BTreeMap::new();
     for server in &new.relationships {
         servers.extend(
             server
                 .pools
                 .iter()
-                .map(|pool| (pool.as_str(), duid_of(cluster, server))),
+                .map(|pool| (pool.as_str(), duid_of(old, server))),
         );
     }
     let mut offers = NewPools::new();
@@ -235,16 +267,11 @@ fn new_pools<'w>(cluster: &'w Cluster, new: &'w v1::Network) -> NewPools<'w> {
 }
 
 /// A relationship's server DUID in the new configuration, or `None` if one will be generated.
-fn duid_of<'w>(cluster: &'w Cluster, server: &'w v1::Relationship) -> Option<&'w [u8]> {
+fn duid_of<'w>(old: &'w Network, server: &'w v1::Relationship) -> Option<&'w [u8]> {
     if !server.server_duid.is_empty() {
         return Some(&server.server_duid);
     }
-    let known = cluster
-        .network
-        .as_ref()?
-        .relationships
-        .iter()
-        .find(|r| r.name == server.name)?;
+    let known = old.relationships.iter().find(|r| r.name == server.name)?;
     Some(known.server_duid.as_bytes())
 }
 

@@ -8,16 +8,15 @@
 //! expanded first (`rebalance`), so frontends see only concrete configurations. The proposer fills in defaults, so
 //! that a log entry means the same to every release.
 
-use super::reshape::{reshape, retire, same_generation};
+use super::reshape::{is_unchanged, reshape, retire, same_generation};
 use super::successors::prepare_successors;
 use crate::machine::format::{FORMAT_LEASES_FOLLOW, FORMAT_SHORT_DUIDS, FORMAT_STABLE_IDS};
 use crate::machine::outcome::{Applied, NetworkRefusal, invalid};
 use crate::machine::rules::ranges::granted_before::refresh_former_grants;
 use crate::machine::tables::{Cluster, LeaseTable, PoolState, PoolTable, RangeTable, SessionTable};
-use leasehold_model::network::Network;
+use leasehold_model::network::{Network, ServerIds};
 use leasehold_model::pool::Pool;
-use leasehold_proto::types::{Duid, FrontendId, PoolId, RelationshipId};
-use leasehold_proto::v1;
+use leasehold_proto::types::{Duid, FrontendId, LinkId, PoolId, RelationshipId};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Whether a configuration changes timer deadlines. An earlier deadline needs a new timer; a later one is noticed
@@ -34,58 +33,76 @@ pub(crate) fn number_links_and_relationships(
     cluster: &mut Cluster,
     sessions: &SessionTable,
     pools: &PoolTable,
-    wire: &mut v1::Network,
-) {
+    network: Network,
+) -> Result<Network, NetworkRefusal> {
+    let links = link_ids(cluster, pools, &network);
+    let servers = server_ids(cluster, sessions, &network);
+    network
+        .with_link_and_server_ids(&links, &servers)
+        .map_err(invalid)
+}
+
+fn link_ids(cluster: &mut Cluster, pools: &PoolTable, network: &Network) -> Vec<LinkId> {
     let old = cluster.network.clone();
     let former_links = former_links(cluster, pools);
-    for link in &mut wire.links {
-        let kept = old
-            .as_ref()
-            .and_then(|n| n.link_named(&link.name))
-            .map(|l| l.id.0);
-        link.id = kept
-            .or_else(|| former_links.get(link.name.as_str()).copied())
-            .unwrap_or_else(|| cluster.new_id());
+
+    let mut ids = Vec::with_capacity(network.links.len());
+    for link in &network.links {
+        let id = if let Some(current) = old.as_ref().and_then(|old| old.link_named(&link.name)) {
+            current.id
+        } else if let Some(former) = former_links.get(link.name.as_str()) {
+            LinkId(*former)
+        } else {
+            LinkId(cluster.new_id())
+        };
+        ids.push(id);
     }
-    let current = |name: &str| {
-        let relationship = old
-            .as_ref()?
-            .relationships
-            .iter()
-            .find(|r| r.name == name)?;
-        Some((relationship.id.0, relationship.server_duid.clone()))
-    };
-    let duid_of = |r: &v1::Relationship| match current(&r.name) {
-        Some((_, duid)) if r.server_duid.is_empty() => duid.as_bytes().to_vec(),
-        _ => r.server_duid.clone(),
-    };
-    let names: BTreeMap<Vec<u8>, String> = wire
-        .relationships
-        .iter()
-        .map(|r| (duid_of(r), r.name.clone()))
-        .collect();
-    for relationship in &mut wire.relationships {
+    ids
+}
+
+fn server_ids(cluster: &mut Cluster, sessions: &SessionTable, network: &Network) -> Vec<ServerIds> {
+    let old = cluster.network.clone();
+    let written = &network.to_wire().relationships;
+
+    // The relationship that has each DUID, either in the file or in the active configuration.
+    let mut names: BTreeMap<Vec<u8>, &str> = BTreeMap::new();
+    for relationship in written {
+        let duid = match current_relationship(old.as_deref(), &relationship.name) {
+            Some(current) if relationship.server_duid.is_empty() => {
+                current.duid.as_bytes().to_vec()
+            }
+            _ => relationship.server_duid.clone(),
+        };
+        names.insert(duid, &relationship.name);
+    }
+
+    let mut servers = Vec::new();
+    for (relationship, written) in network.relationships.iter().zip(written) {
+        let name = relationship.name.as_str();
+
         // If the relationship was renamed, its DUID now belongs to the new name.
-        let is_available = |duid: &Duid| {
+        let former = former_relationship(sessions, name).filter(|former| {
             names
-                .get(duid.as_bytes())
-                .is_none_or(|name| *name == relationship.name)
+                .get(former.duid.as_bytes())
+                .is_none_or(|owner| *owner == name)
+        });
+
+        let mut server = match current_relationship(old.as_deref(), name).or(former) {
+            Some(kept) => kept,
+            None => {
+                let id = cluster.new_id();
+                ServerIds {
+                    relationship: RelationshipId(id),
+                    duid: new_duid(cluster, id),
+                }
+            }
         };
-        let former = || {
-            former_relationship(sessions, &relationship.name).filter(|(_, duid)| is_available(duid))
-        };
-        let kept = current(&relationship.name).or_else(former);
-        relationship.id = kept
-            .as_ref()
-            .map(|(id, _)| *id)
-            .unwrap_or_else(|| cluster.new_id());
-        if relationship.server_duid.is_empty() {
-            let duid = kept
-                .map(|(_, duid)| duid)
-                .unwrap_or_else(|| new_duid(cluster, relationship.id));
-            relationship.server_duid = duid.as_bytes().to_vec();
+        if !written.server_duid.is_empty() {
+            server.duid = relationship.server_duid.clone();
         }
+        servers.push(server);
     }
+    servers
 }
 
 /// Assigns pool ids. Links and relationships must have theirs, because they distinguish pool generations.
@@ -141,13 +158,28 @@ fn former_links<'p>(cluster: &Cluster, pools: &'p PoolTable) -> BTreeMap<&'p str
     ids
 }
 
-/// The id and server DUID of a removed relationship.
-fn former_relationship(sessions: &SessionTable, name: &str) -> Option<(u32, Duid)> {
-    let former = sessions.relationships.iter().rev();
-    let mut former = former.filter_map(|(id, members)| Some((id.0, members.former.as_ref()?)));
-    former
-        .find(|(_, former)| former.0 == name)
-        .map(|(id, former)| (id, former.1.clone()))
+/// The id and server DUID of a relationship in the active configuration.
+fn current_relationship(network: Option<&Network>, name: &str) -> Option<ServerIds> {
+    let current = network?.relationships.iter().find(|r| r.name == name)?;
+    Some(ServerIds {
+        relationship: current.id,
+        duid: current.server_duid.clone(),
+    })
+}
+
+/// The id and server DUID of the relationship with this name that was created last, if it has been removed.
+fn former_relationship(sessions: &SessionTable, name: &str) -> Option<ServerIds> {
+    for (id, members) in sessions.relationships.iter().rev() {
+        if let Some((former_name, duid)) = &members.former
+            && former_name == name
+        {
+            return Some(ServerIds {
+                relationship: *id,
+                duid: duid.clone(),
+            });
+        }
+    }
+    None
 }
 
 /// Derives a server DUID from the cluster's seed. It is deterministic and unique to the relationship.
@@ -241,8 +273,10 @@ pub(crate) fn update_pools(
         retire(cluster, pools, ranges, leases, id, out);
     }
     for (pool, wire) in network.pools.iter().zip(&network.to_wire().pools) {
-        if !pools.contains_key(&pool.id) {
-            pools.insert(pool.id, PoolState::new(pool, wire));
+        match pools.get(&pool.id) {
+            Some(state) if is_unchanged(cluster, state, pool, wire) => continue,
+            Some(_) => {}
+            None => pools.insert(pool.id, PoolState::new(pool, wire)),
         }
         reshape(cluster, sessions, pools, ranges, leases, (pool, wire), out);
     }

@@ -1,6 +1,6 @@
 //! The network configuration and live changes to pools.
 //!
-//! - `acceptance`: checks a configuration before it is proposed.
+//! - `acceptance`: parses a configuration, before it is proposed and before it is applied.
 //! - `install`, `versions`: activate a configuration and keep earlier ones.
 //! - `reshape`, `cleanup`: grow, truncate and retire pools, then release what they lost.
 //! - `successors`: migrates leases to the pools that now cover them.

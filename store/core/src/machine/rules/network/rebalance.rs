@@ -5,33 +5,15 @@
 //! renewal is lost. A step runs when a configuration is applied, when draining starts or stops, and when the leader
 //! finds that one is pending.
 
-use super::versions::clear_ids;
 use crate::machine::format::FORMAT_LEASES_FOLLOW;
-use crate::machine::outcome::{NetworkRefusal, invalid};
 use crate::machine::rules::deadlines::sessions::may_extend;
 use crate::machine::tables::{Cluster, PoolTable, SessionTable};
-use leasehold_model::network::{Network, auto, check_complete};
+use leasehold_model::network::auto;
 use leasehold_proto::types::FrontendId;
 use leasehold_proto::v1;
 use std::collections::BTreeSet;
 
-/// Expands a network as written into its concrete form, without assigning ids.
-pub(crate) fn expand_network(
-    cluster: &Cluster,
-    sessions: &SessionTable,
-    pools: &PoolTable,
-    wire: &v1::Network,
-) -> Result<v1::Network, NetworkRefusal> {
-    check_complete(wire).map_err(invalid)?;
-    if wire.auto.is_some() {
-        let mut unnumbered = wire.clone();
-        clear_ids(&mut unnumbered);
-        Network::from_wire(&unnumbered).map_err(invalid)?;
-    }
-    Ok(expand_valid(cluster, sessions, pools, wire))
-}
-
-/// Like [`expand_network`], for a network that has been validated.
+/// Expands a valid network as written into its concrete form, without assigning ids.
 pub(crate) fn expand_valid(
     cluster: &Cluster,
     sessions: &SessionTable,

@@ -169,6 +169,23 @@ pub(super) fn retire(
     record_former_grants(pools, ranges, id, 0);
 }
 
+/// Whether [`reshape`] would leave a pool as it is. An edit of one link then rewrites only that link's pools.
+pub(super) fn is_unchanged(
+    cluster: &Cluster,
+    state: &PoolState,
+    pool: &Pool,
+    wire: &v1::Pool,
+) -> bool {
+    // Older formats reset the pool's limits with each configuration.
+    let keeps_limits = cluster.format >= FORMAT_LEASES_FOLLOW.max(FORMAT_TIMES_BOUNDED);
+
+    keeps_limits
+        && state.unacked.is_some()
+        && !state.is_unsettled()
+        && *state.pool == *pool
+        && state.wire == *wire
+}
+
 /// Updates a stored pool's configuration within the same generation.
 pub(super) fn reshape(
     cluster: &Cluster,

@@ -6,7 +6,7 @@
 use crate::machine::format::FORMAT_VERSIONS_KEPT;
 use crate::machine::outcome::{NetworkRefusal, Outcome};
 use crate::machine::tables::{Cluster, RowKey};
-use leasehold_model::network::fill_implicit_defaults;
+use leasehold_model::network::{Network, fill_implicit_defaults};
 use leasehold_proto::v1;
 use prost::Message;
 use std::collections::BTreeMap;
@@ -53,12 +53,32 @@ pub(crate) fn unexpanded(written: &v1::Network) -> Option<v1::Unexpanded> {
     })
 }
 
-/// The configuration as written, with the ids and server DUIDs that the store assigned.
-pub(crate) fn written_network(cluster: &Cluster) -> Option<v1::Network> {
-    let concrete = cluster.network.as_ref()?.to_wire();
-    let Some(written) = &cluster.written else {
-        return Some(concrete.clone());
-    };
+/// The active configuration. It can be read without the state machine's lock.
+pub struct ActiveNetwork {
+    concrete: Arc<Network>,
+    written: Option<Arc<v1::Network>>,
+}
+
+impl ActiveNetwork {
+    pub(crate) fn of(cluster: &Cluster) -> Option<Self> {
+        Some(Self {
+            concrete: cluster.network.clone()?,
+            written: cluster.written.clone(),
+        })
+    }
+
+    /// The configuration as written, with the ids and server DUIDs that the store assigned.
+    #[must_use]
+    pub fn to_written(&self) -> v1::Network {
+        let concrete = self.concrete.to_wire();
+        match &self.written {
+            Some(written) => with_ids_of(concrete, written),
+            None => concrete.clone(),
+        }
+    }
+}
+
+fn with_ids_of(concrete: &v1::Network, written: &v1::Network) -> v1::Network {
     let mut out = v1::Network::clone(written);
     out.version = concrete.version;
     let links: BTreeMap<&str, u32> = concrete
@@ -87,7 +107,7 @@ pub(crate) fn written_network(cluster: &Cluster) -> Option<v1::Network> {
             relationship.server_duid.clone_from(&numbered.server_duid);
         }
     }
-    Some(out)
+    out
 }
 
 pub(crate) fn clear_ids(wire: &mut v1::Network) {
@@ -107,9 +127,10 @@ pub(crate) fn save_version(cluster: &mut Cluster, about: v1::VersionNote) {
     if cluster.format < FORMAT_VERSIONS_KEPT {
         return;
     }
-    let Some(mut network) = written_network(cluster) else {
+    let Some(active) = ActiveNetwork::of(cluster) else {
         return;
     };
+    let mut network = active.to_written();
     clear_ids(&mut network);
     let row = v1::VersionRow {
         about: Some(about),

@@ -59,7 +59,12 @@ fn r10_suffixes_follow_the_link_and_old_addresses_wait_for_their_leases() {
         (fx.access(OUTSIDE), fx.machine.check_network(&new)),
         (Some(Open), Ok(()))
     );
-    assert_eq!(fx.machine.renumbered_hosts(&new).len(), 1);
+    assert_eq!(
+        fx.machine
+            .renumbered_hosts(&fx.machine.concrete(&new))
+            .len(),
+        1
+    );
     let mut fx = fx.restarted();
     fx.configure(&new);
     fx.acknowledge_all([a, b]);
@@ -121,7 +126,7 @@ fn an_inserted_pool_reports_the_hosts_that_it_moves_and_a_class_pool_moves_none(
     wire.relationships[0].pools.push("new".into());
     let moved: Vec<_> = fx
         .machine
-        .renumbered_hosts(&wire)
+        .renumbered_hosts(&fx.machine.concrete(&wire))
         .iter()
         .map(|[_, after]| after.fixed[0])
         .collect();
@@ -135,7 +140,9 @@ fn an_inserted_pool_reports_the_hosts_that_it_moves_and_a_class_pool_moves_none(
     assert_eq!(
         (
             fx.machine.check_network(&wire),
-            fx.machine.renumbered_hosts(&wire).len()
+            fx.machine
+                .renumbered_hosts(&fx.machine.concrete(&wire))
+                .len()
         ),
         (Ok(()), 0)
     );
