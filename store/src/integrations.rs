@@ -7,7 +7,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use leasehold_store_hooks::{HookConfig, OpenError, Receiver};
+use leasehold_store_hooks::OpenError;
 use leasehold_store_raft::Change;
 use tokio::sync::watch;
 use tokio::time::sleep;
@@ -22,7 +22,7 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 const HANDOVER_PAUSE: Duration = Duration::from_secs(5);
 
 pub(crate) struct Integrations {
-    hooks: Vec<(HookConfig, Receiver)>,
+    hooks: Vec<hooks::Opened>,
     lookups: Vec<lookups::Opened>,
 }
 
@@ -37,16 +37,18 @@ impl Integrations {
 
     /// Makes their names known to the rest of the node.
     pub(crate) fn install(&self, replica: &mut Replica) {
-        replica.own_hooks = self
+        let file = &mut replica.node_file;
+        file.hooks = self
             .hooks
             .iter()
-            .map(|(config, _)| hooks::settings(config))
+            .map(|hook| Arc::clone(&hook.shared))
             .collect();
-        replica.lookups = self
-            .lookups
-            .iter()
-            .map(|lookup| lookup.queue(&replica.lookups))
-            .collect();
+
+        let old = std::mem::take(&mut file.lookups);
+        for lookup in &self.lookups {
+            let queue = lookup.replace_queue(old.get(lookup.name()));
+            file.lookups.insert(lookup.name().to_owned(), queue);
+        }
     }
 }
 

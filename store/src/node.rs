@@ -482,7 +482,7 @@ impl StoreHandle {
         let opened = config
             .clone()
             .and_then(|config| Integrations::open(config).map_err(|error| error.to_string()));
-        self.replica.lock().reload_failed = opened.is_err();
+        self.replica.lock().node_file.reload_failed = opened.is_err();
         self.integrations.send_replace(opened?);
         self.backups.reload(config?.backup.clone());
         Ok(())
@@ -511,7 +511,7 @@ impl StoreHandle {
         drop(self.replica.lock());
     }
 
-    /// Collects the node's metrics. Holds the machine's lock for a time that grows with the number of pools.
+    /// Collects the node's metrics. Blocks for a time that grows with the number of pools.
     #[must_use]
     pub fn store_metrics(&self) -> StoreMetrics {
         let node_health = self.node_health.borrow().clone();

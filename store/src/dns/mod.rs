@@ -34,6 +34,7 @@ use tokio::time::{MissedTickBehavior, interval};
 
 use crate::clock;
 use crate::outbox::Outbox;
+use crate::replica::dns::DnsState;
 use connection::{Connection, Problem};
 use keys::KeyFile;
 use strays::Search;
@@ -49,6 +50,7 @@ type JobResult = (NameJob, Connection, Result<Verdict, Problem>);
 /// The updater's state for one leadership term.
 struct Term<'u> {
     outbox: &'u Outbox,
+    state: &'u DnsState,
     leader_until: watch::Receiver<LocalTime>,
     keys: KeyFile,
     zones: BTreeMap<String, Zone>,
@@ -66,7 +68,9 @@ pub(crate) async fn run(outbox: Outbox, keys_file: Option<PathBuf>) {
                 .network()
                 .is_some_and(|network| !network.to_wire().zones.is_empty())
     };
-    let (outbox, keys) = (&outbox, || KeyFile::new(keys_file.clone()));
+    let outbox = &outbox;
+    let state = Arc::clone(&outbox.node.replica().lock().dns);
+    let keys = || KeyFile::new(keys_file.clone());
     let work = |leader_until: watch::Receiver<LocalTime>| {
         let (zones, in_flight, busy, results) = Default::default();
         let search = Search {
@@ -77,6 +81,7 @@ pub(crate) async fn run(outbox: Outbox, keys_file: Option<PathBuf>) {
         };
         let term = Term {
             outbox,
+            state: &state,
             leader_until,
             keys: keys(),
             zones,
@@ -120,7 +125,6 @@ async fn commit(outbox: &Outbox, results: Vec<(NameJob, Verdict)>) -> Vec<NameJo
 
 impl Term<'_> {
     async fn work(mut self) {
-        let dns_wake = Arc::clone(&self.outbox.node.replica().lock().dns_wake);
         let mut committing = std::pin::pin!(Fuse::terminated());
         let mut poll = interval(POLL_INTERVAL);
         poll.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -136,7 +140,7 @@ impl Term<'_> {
                         self.release(job);
                     }
                 }
-                () = dns_wake.notified() => {}
+                () = self.state.wake.notified() => {}
                 _ = poll.tick() => {}
             }
         }
@@ -240,7 +244,7 @@ impl Term<'_> {
 
     fn finish(&mut self, (job, connection, outcome): JobResult) {
         let now = clock::now();
-        let mut replica = self.outbox.node.replica().lock();
+        let replica = self.outbox.node.replica();
         let zone = self.zones.entry(connection.zone.clone()).or_default();
         zone.in_flight -= 1;
         let subject = format!("zone {}", connection.zone);
@@ -249,13 +253,15 @@ impl Term<'_> {
             Err(Problem::NotLeading) => return self.release(&job),
             Err(Problem::Zone(why)) => {
                 zone.record_failure(now);
-                if replica
-                    .zone_problems
-                    .insert(connection.zone, why.clone())
-                    .is_none()
-                    && zone.reports.admit("waits", now)
-                {
-                    replica.record_event(&subject, "updates wait", &why, true);
+                let earlier = self
+                    .state
+                    .problems
+                    .lock()
+                    .insert(connection.zone, why.clone());
+                if earlier.is_none() && zone.reports.admit("waits", now) {
+                    replica
+                        .lock()
+                        .record_event(&subject, "updates wait", &why, true);
                 }
                 return self.release(&job);
             }
@@ -263,10 +269,9 @@ impl Term<'_> {
         zone.record_response(&connection.server, matches!(verdict, Verdict::Refused(_)));
         zone.idle
             .extend(connection.stream.map(|stream| (connection.server, stream)));
-        if replica.zone_problems.remove(&connection.zone).is_some()
-            && zone.reports.admit("goes on", now)
-        {
-            replica.record_event(
+        let solved = self.state.problems.lock().remove(&connection.zone);
+        if solved.is_some() && zone.reports.admit("goes on", now) {
+            replica.lock().record_event(
                 &subject,
                 "updates go on",
                 "the DNS server is responding",
@@ -298,7 +303,9 @@ impl Term<'_> {
                 job.row.fqdn,
                 Ipv6Addr::from(job.address)
             );
-            replica.record_event(&subject, what, &reason, verdict != Verdict::Taken);
+            replica
+                .lock()
+                .record_event(&subject, what, &reason, verdict != Verdict::Taken);
         }
         self.results.push((job, verdict));
     }

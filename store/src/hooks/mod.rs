@@ -7,33 +7,50 @@ mod accounting;
 mod schedule;
 mod worker;
 
+use std::sync::Arc;
+
 use futures::FutureExt;
 use futures::future::join_all;
 use leasehold_store_hooks::{HookConfig, OpenError, Receiver};
 
 use crate::outbox::Outbox;
-pub(crate) use worker::settings;
+use crate::replica::node_file::OwnHook;
 
-pub(crate) fn open(hooks: &[HookConfig]) -> Result<Vec<(HookConfig, Receiver)>, OpenError> {
-    hooks
-        .iter()
-        .map(|hook| Ok((hook.clone(), Receiver::open(hook)?)))
-        .collect()
+pub(crate) struct Opened {
+    config: HookConfig,
+    receiver: Receiver,
+    pub(crate) shared: Arc<OwnHook>,
+}
+
+pub(crate) fn open(hooks: &[HookConfig]) -> Result<Vec<Opened>, OpenError> {
+    let mut opened = Vec::new();
+    for config in hooks {
+        opened.push(Opened {
+            config: config.clone(),
+            receiver: Receiver::open(config)?,
+            shared: Arc::new(OwnHook {
+                settings: worker::settings(config),
+                ..OwnHook::default()
+            }),
+        });
+    }
+    Ok(opened)
 }
 
 /// Runs until it is cancelled, unless there are no hooks.
-pub(crate) async fn run(outbox: &Outbox, hooks: &[(HookConfig, Receiver)]) {
+pub(crate) async fn run(outbox: &Outbox, hooks: &[Opened]) {
     if hooks.is_empty() {
         return;
     }
+
     let work = |leader_until| {
-        outbox.node.replica().lock().hook_problems.clear();
         let mut workers = Vec::new();
-        for (config, receiver) in hooks {
+        for hook in hooks {
             workers.push(worker::run(
                 outbox,
-                config,
-                receiver,
+                &hook.config,
+                &hook.receiver,
+                Arc::clone(&hook.shared),
                 Clone::clone(&leader_until),
             ));
         }

@@ -26,7 +26,7 @@ use crate::clock;
 use crate::history::{self, Clocks};
 use crate::outbox::{Backoff, EventLimit, Outbox};
 use crate::replica::Replica;
-use crate::replica::node_file::in_format;
+use crate::replica::node_file::{OwnHook, in_format};
 use crate::service::admin::view;
 
 /// The interval between checks for new events, and the minimum between commits.
@@ -51,7 +51,7 @@ fn wire_type(kind: EventType) -> HookEventType {
 }
 
 /// The replicated part of a hook's configuration, sorted so that nodes can compare it.
-pub(crate) fn settings(config: &HookConfig) -> v1::HookSettings {
+pub(super) fn settings(config: &HookConfig) -> v1::HookSettings {
     let mut settings = v1::HookSettings {
         name: config.name.clone(),
         events: config
@@ -167,6 +167,7 @@ struct Job {
 struct Worker {
     id: u64,
     name: String,
+    shared: Arc<OwnHook>,
     /// Whether the events of one Reply are delivered together.
     groups_events: bool,
     schedule: Schedule,
@@ -188,10 +189,15 @@ pub(super) async fn run(
     outbox: &Outbox,
     config: &HookConfig,
     receiver: &Receiver,
+    shared: Arc<OwnHook>,
     leader_until: watch::Receiver<LocalTime>,
 ) {
-    let settings = settings(config);
+    // An error from an earlier term is out of date.
+    *shared.problem.lock() = None;
+
+    let settings = shared.settings.clone();
     let worker = Worker {
+        shared,
         groups_events: config.groups_events(),
         // Records that a RADIUS server cannot store take a whole timeout each, so they leave room for others.
         schedule: Schedule::new(config.concurrency.div_ceil(2)),
@@ -394,7 +400,7 @@ impl Worker {
             self.backoff = Backoff::default();
             self.up_until = now + UP_FOR;
             self.results.delivered.extend(self.numbers(job));
-            if !self.schedule.has_failures() && replica.hook_problems.remove(&self.name).is_some() {
+            if !self.schedule.has_failures() && self.shared.problem.lock().take().is_some() {
                 self.report(
                     replica,
                     "delivery resumed",
@@ -449,11 +455,8 @@ impl Worker {
             return self.results.dropped.extend(self.numbers(job));
         }
         self.schedule.retry_later(job.id, is_busy, now);
-        if replica
-            .hook_problems
-            .insert(self.name.clone(), reason.clone())
-            .is_none()
-        {
+        let earlier = self.shared.problem.lock().replace(reason.clone());
+        if earlier.is_none() {
             self.report(replica, "delivery failing", &reason, true, now);
         }
     }

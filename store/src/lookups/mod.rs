@@ -1,7 +1,7 @@
 //! The leader task that asks outside systems about clients, and stores their answers as hosts
 //! (docs/guides/lookups.md).
 //!
-//! Each lookup in the node's file has a `worker`, which takes clients from the replica's queue and from its `refresh`
+//! Each lookup in the node's file has a `worker`, which takes clients from its queue and from its `refresh`
 //! schedule. `request` handles one client, `commit` batches the changes, and `sweep` removes unused answers. What is
 //! stored and removed is decided by [`leasehold_store_core::lookups`].
 
@@ -11,7 +11,7 @@ mod request;
 mod sweep;
 mod worker;
 
-use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use futures::future::join_all;
 use leasehold_proto::v1;
@@ -19,13 +19,14 @@ use leasehold_store_hooks::{Lookup, LookupConfig, LookupTarget, OpenError};
 
 use crate::config::{LookupsConfig, ReadHost};
 use crate::outbox::Outbox;
-use crate::replica::lookups::LookupQueue;
+use crate::replica::lookups::SharedQueue;
 use request::Requester;
 
 pub(crate) struct Opened {
     config: LookupConfig,
     system: Lookup,
     read_host: ReadHost,
+    queue: SharedQueue,
 }
 
 pub(crate) fn open(config: Option<&LookupsConfig>) -> Result<Vec<Opened>, OpenError> {
@@ -37,29 +38,32 @@ pub(crate) fn open(config: Option<&LookupsConfig>) -> Result<Vec<Opened>, OpenEr
             config: config.clone(),
             system: Lookup::open(config)?,
             read_host: *read_host,
+            queue: SharedQueue::default(),
         })
     };
     lookups.iter().map(open).collect()
 }
 
 impl Opened {
-    /// An empty queue, with the counters of the one that it replaces.
-    pub(crate) fn queue(&self, old: &BTreeMap<String, LookupQueue>) -> (String, LookupQueue) {
-        let info = v1::LookupInfo {
-            name: self.config.name.clone(),
-            transport: if matches!(self.config.target, LookupTarget::Http(_)) {
-                "http"
-            } else {
-                "radius"
-            }
-            .to_owned(),
-            answers_limit: self.config.answers_max as u64,
-            ..old
-                .get(&self.config.name)
-                .map(|queue| queue.info.clone())
-                .unwrap_or_default()
+    pub(crate) fn name(&self) -> &str {
+        &self.config.name
+    }
+
+    /// Returns its queue, after continuing the counters of the one that it replaces.
+    pub(crate) fn replace_queue(&self, old: Option<&SharedQueue>) -> SharedQueue {
+        let transport = match self.config.target {
+            LookupTarget::Http(_) => "http",
+            LookupTarget::Radius(_) => "radius",
         };
-        (info.name.clone(), LookupQueue::new(info))
+        let old = old.map(|queue| queue.lock().info.clone());
+
+        self.queue.lock().info = v1::LookupInfo {
+            name: self.config.name.clone(),
+            transport: transport.to_owned(),
+            answers_limit: self.config.answers_max as u64,
+            ..old.unwrap_or_default()
+        };
+        Arc::clone(&self.queue)
     }
 }
 
@@ -68,26 +72,22 @@ pub(crate) async fn run(outbox: &Outbox, lookups: &[Opened]) {
     let work = |_| async {
         let (committer, committing) = commit::start(outbox);
         let replica = outbox.node.replica();
-        let workers = lookups.iter().map(
-            |Opened {
-                 config,
-                 system,
-                 read_host,
-             }| {
-                let requester = Requester {
-                    replica,
-                    committer: &committer,
-                    config,
-                    system,
-                    read_host: *read_host,
-                };
-                worker::run(requester)
-            },
-        );
-        // Clients that the last term's worker had taken would otherwise stay pending.
-        for queue in replica.lock().lookups.values_mut() {
-            queue.clear();
+
+        let mut workers = Vec::new();
+        for lookup in lookups {
+            // Clients that the last term's worker had taken would otherwise stay pending.
+            lookup.queue.lock().clear();
+
+            workers.push(worker::run(Requester {
+                replica,
+                queue: &lookup.queue,
+                committer: &committer,
+                config: &lookup.config,
+                system: &lookup.system,
+                read_host: lookup.read_host,
+            }));
         }
+
         tokio::join!(
             committing,
             sweep::run(replica, &committer),

@@ -14,6 +14,7 @@ use super::commit::Committer;
 use crate::clock;
 use crate::config::ReadHost;
 use crate::replica::SharedReplica;
+use crate::replica::lookups::SharedQueue;
 
 /// A reservation inside a pool starts when the range's owner has acknowledged it. A client that was answered sooner
 /// would get a pool lease.
@@ -25,6 +26,7 @@ const REASON_CHARS_MAX: usize = 300;
 #[derive(Clone, Copy)]
 pub(super) struct Requester<'a> {
     pub(super) replica: &'a SharedReplica,
+    pub(super) queue: &'a SharedQueue,
     pub(super) committer: &'a Committer,
     pub(super) config: &'a LookupConfig,
     pub(super) system: &'a Lookup,
@@ -46,15 +48,9 @@ impl Requester<'_> {
                 own_message = message;
             }
 
-            let replica = &mut *self.replica.lock();
-            let now = replica.time();
-            let Some(queue) = replica.lookups.get_mut(&self.config.name) else {
-                return LookupResult::new(
-                    LookupOutcome::Failed,
-                    "it is missing from the leader's file",
-                );
-            };
-            resolution.receive(&replica.machine, &mut queue.removals, now, verdict);
+            let replica = self.replica.lock();
+            let removals = &mut self.queue.lock().removals;
+            resolution.receive(&replica.machine, removals, replica.time(), verdict);
         }
         drop(permit);
 
@@ -110,13 +106,13 @@ impl Requester<'_> {
 
     fn record_health(&self, query: &v1::HostQuery, failure: Option<&Failure>) {
         let lookup = &self.config.name;
-        let replica = &mut *self.replica.lock();
-        let Some(queue) = replica.lookups.get_mut(lookup) else {
-            return;
-        };
+
+        let mut queue = self.queue.lock();
         let was_down = queue.outage().is_some();
         queue.record_response(query, failure, clock::now());
         let is_down = queue.outage().is_some();
+        drop(queue);
+
         if !was_down && let Some(Failure { reason, detail, .. }) = failure {
             // Log reference: An outside system did not answer a lookup. `detail` has the connection error. Stored
             // answers still apply. See `leasehold lookups`.
@@ -130,14 +126,14 @@ impl Requester<'_> {
         }
         match failure {
             Some(failure) if is_down && !was_down => {
-                replica.record_event(
+                self.replica.lock().record_event(
                     &format!("lookup {lookup}"),
                     "failing",
                     &failure.reason,
                     true,
                 );
             }
-            None if was_down => replica.record_event(
+            None if was_down => self.replica.lock().record_event(
                 &format!("lookup {lookup}"),
                 "resumed",
                 "the system answers",
@@ -149,10 +145,7 @@ impl Requester<'_> {
 
     fn count(&self, query: &v1::HostQuery, mut result: LookupResult) -> LookupResult {
         let lookup = &self.config.name;
-        let mut replica = self.replica.lock();
-        let Some(queue) = replica.lookups.get_mut(lookup) else {
-            return result;
-        };
+        let mut queue = self.queue.lock();
         match result.outcome {
             LookupOutcome::Accepted => queue.info.accepted += 1,
             LookupOutcome::Refused => queue.info.refused += 1,

@@ -86,8 +86,9 @@ fn is_gone(replica: &Replica, network: &Network, host: &Host) -> bool {
 
     // During an outage, the answer could not be replaced.
     let is_up = replica
+        .node_file
         .lookups
         .get(&lookup.name)
-        .is_some_and(|queue| queue.outage().is_none());
+        .is_some_and(|queue| queue.lock().outage().is_none());
     is_up && answer::is_unused(&replica.machine, host, replica.time())
 }

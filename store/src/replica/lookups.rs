@@ -11,6 +11,7 @@ use leasehold_proto::v1;
 use leasehold_store_core::lookups::{LookupResult, RecentResults, Removals};
 use leasehold_store_core::manager::ConnectionId;
 use leasehold_store_hooks::Failure;
+use parking_lot::Mutex;
 use tokio::sync::{Notify, oneshot};
 
 /// Maximum clients that wait for one lookup. Each takes under a kilobyte.
@@ -20,12 +21,18 @@ const PENDING_PER_LINK_MIN: usize = 32;
 /// After failures for this many different clients in a row, clients no longer wait for a system that is unavailable.
 const FAILURES_UNTIL_DOWN: usize = 3;
 
+/// Results for each connection.
+pub(crate) type Results = BTreeMap<ConnectionId, Vec<v1::QueryResult>>;
+
 #[derive(Default)]
 pub(crate) struct Waiters {
     /// The latest query from each frontend.
     pub(super) frontends: Vec<(ConnectionId, v1::QueryTag)>,
     pub(crate) operators: Vec<oneshot::Sender<LookupResult>>,
 }
+
+/// Shared by a lookup's worker and those who wait for it.
+pub(crate) type SharedQueue = Arc<Mutex<LookupQueue>>;
 
 /// One lookup of this node's file.
 #[derive(Default)]
@@ -49,13 +56,6 @@ pub(crate) struct LookupQueue {
 }
 
 impl LookupQueue {
-    pub(crate) fn new(info: v1::LookupInfo) -> Self {
-        Self {
-            info,
-            ..Self::default()
-        }
-    }
-
     /// Drops everything but the counters, because a term has ended.
     pub(crate) fn clear(&mut self) {
         *self = Self {
@@ -141,15 +141,23 @@ impl LookupQueue {
                 .is_none()
     }
 
-    pub(super) fn finish(
+    /// Ends a client's pending lookup, and adds the result for each frontend that waits for it.
+    pub(crate) fn finish(
         &mut self,
         key: HostKey,
         result: &LookupResult,
         now: LocalTime,
-    ) -> Waiters {
+        out: &mut Results,
+    ) {
         let waiters = self.pending.remove(&key).unwrap_or_default();
         self.results.record(key, result, now);
-        waiters
+
+        for (id, tag) in waiters.frontends {
+            out.entry(id).or_default().push(result.for_query(tag));
+        }
+        for operator in waiters.operators {
+            operator.send(result.clone()).ok();
+        }
     }
 }
 

@@ -1,9 +1,14 @@
 //! [`Replica`] owns the machine and the session manager. Raft applies entries to it, and the services read it.
 //!
 //! This file defines the state. `apply` and `sessions` drive it.
+//!
+//! The tasks for lookups, hooks and DNS own their queues and errors, each under its own lock, and the replica only
+//! refers to them. Take the replica's lock first if you need both. The search index stays under the replica's lock,
+//! because it must match the machine, and so is built one block at a time.
 
 mod apply;
 mod audit_queue;
+pub(crate) mod dns;
 pub(crate) mod journal;
 pub(crate) mod lookups;
 pub(crate) mod node_file;
@@ -28,7 +33,7 @@ use leasehold_proto::v1;
 use leasehold_store_core::machine::{Command, FORMAT_SECOND, Machine};
 use leasehold_store_core::manager::{
     ConnectionId, FullPools, LeaderClock, ManagerOutput, ManagerSettings, RelationshipStates,
-    SessionManager, Token, TraceOutput,
+    SessionManager, Token,
 };
 use leasehold_store_formats::wall_clock::WallClock;
 use leasehold_store_raft::TimedLock;
@@ -39,7 +44,8 @@ use crate::clock;
 use crate::history::{Clocks, History};
 use crate::search::SearchIndex;
 use audit_queue::AuditQueue;
-use lookups::LookupQueue;
+use dns::DnsState;
+use node_file::NodeFile;
 use outbound::Outbound;
 use recent::{EntryStamp, RecentChanges};
 use samples::Sampler;
@@ -75,18 +81,8 @@ pub(crate) struct Replica {
     pub(crate) search_index: SearchIndex,
     /// While a lease listing is being collected, the leases that have changed since it started.
     pub(crate) changed_leases: Option<BTreeSet<Prefix>>,
-    /// Notified when DNS updates are pending.
-    pub(crate) dns_wake: Arc<Notify>,
-    /// Leader only: the error that is stalling each zone's updates.
-    pub(crate) zone_problems: BTreeMap<String, String>,
-    /// The hooks in this node's file.
-    pub(crate) own_hooks: Vec<v1::HookSettings>,
-    /// The node's file could not be loaded at the last request.
-    pub(crate) reload_failed: bool,
-    /// Leader only: the last error of each hook that is retrying events.
-    pub(crate) hook_problems: BTreeMap<String, String>,
-    /// The lookups in this node's file, by name.
-    pub(crate) lookups: BTreeMap<String, LookupQueue>,
+    pub(crate) dns: Arc<DnsState>,
+    pub(crate) node_file: NodeFile,
     /// Wall-clock time of the last applied entry; 0 if unknown.
     last_unix_ms: u64,
     /// The session manager's count of liveness and link changes when `states` was last refreshed.
@@ -101,7 +97,6 @@ pub(crate) struct Replica {
     outputs: Vec<ManagerOutput>,
     subscribers: Subscribers,
     searches: Searches,
-    traced: Vec<TraceOutput>,
     pub(crate) wake: Arc<Notify>,
     /// When the leader task is next scheduled to wake.
     pub(crate) next_wake: LocalTime,
@@ -141,12 +136,8 @@ impl Replica {
             recent: RecentChanges::default(),
             search_index: SearchIndex::default(),
             changed_leases: None,
-            dns_wake: Arc::default(),
-            zone_problems: BTreeMap::new(),
-            own_hooks: Vec::new(),
-            reload_failed: false,
-            hook_problems: BTreeMap::new(),
-            lookups: BTreeMap::new(),
+            dns: Arc::default(),
+            node_file: NodeFile::default(),
             last_unix_ms: 0,
             liveness_seen: 0,
             refreshed_at: LocalTime::ZERO,
@@ -157,7 +148,6 @@ impl Replica {
             outputs: Vec::new(),
             subscribers: Subscribers::default(),
             searches: Searches::default(),
-            traced: Vec::new(),
             wake,
             next_wake: LocalTime::NEVER,
             fatal_error: watch::Sender::new(None),

@@ -1,12 +1,38 @@
 //! How the hooks and lookups in this node's file differ from the cluster's. Without a warning, that would show only after
 //! an election.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use leasehold_proto::v1::{self, Warning, WarningCode};
 use leasehold_store_core::machine::{FORMAT_HOOKS, FORMAT_LOOKUPS, FORMAT_REQUEST_EVENTS};
+use parking_lot::Mutex;
 
 use super::Replica;
+use super::lookups::SharedQueue;
+
+/// The hooks and lookups in this node's file.
+#[derive(Default)]
+pub(crate) struct NodeFile {
+    pub(crate) hooks: Vec<Arc<OwnHook>>,
+    pub(crate) lookups: BTreeMap<String, SharedQueue>,
+    /// The file could not be loaded at the last request.
+    pub(crate) reload_failed: bool,
+}
+
+/// What a hook's worker shares with the rest of the node.
+#[derive(Default)]
+pub(crate) struct OwnHook {
+    pub(crate) settings: v1::HookSettings,
+    /// Leader only: the last error, while events are being retried.
+    pub(crate) problem: Mutex<Option<String>>,
+}
+
+impl NodeFile {
+    pub(crate) fn hook(&self, name: &str) -> Option<&Arc<OwnHook>> {
+        self.hooks.iter().find(|own| own.settings.name == name)
+    }
+}
 
 /// The settings that a cluster with this log format can store.
 pub(crate) fn in_format(settings: &v1::HookSettings, format: u32) -> v1::HookSettings {
@@ -17,10 +43,6 @@ pub(crate) fn in_format(settings: &v1::HookSettings, format: u32) -> v1::HookSet
 }
 
 impl Replica {
-    pub(crate) fn has_own_hook(&self, name: &str) -> bool {
-        self.own_hooks.iter().any(|own| own.name == name)
-    }
-
     pub(crate) fn hooks_in_use(&self) -> Vec<&str> {
         self.machine
             .hooks()
@@ -43,12 +65,12 @@ impl Replica {
     fn missing(&self) -> Vec<(WarningCode, String)> {
         let mut missing = Vec::new();
         for name in self.hooks_in_use() {
-            if !self.has_own_hook(name) {
+            if self.node_file.hook(name).is_none() {
                 missing.push((WarningCode::HookMisconfigured, format!("hook {name}")));
             }
         }
         for name in self.lookups_in_use() {
-            if !self.lookups.contains_key(name) {
+            if !self.node_file.lookups.contains_key(name) {
                 missing.push((WarningCode::LookupMisconfigured, format!("lookup {name}")));
             }
         }
@@ -63,7 +85,7 @@ impl Replica {
 
     pub(crate) fn node_file_warnings(&self) -> Vec<Warning> {
         let mut warnings = Vec::new();
-        if self.reload_failed {
+        if self.node_file.reload_failed {
             // The error may quote the file, so only the log has it.
             let text = "the node file could not be reloaded, so the previous hooks and lookups are still in use; see \
                         this node's log";
@@ -82,7 +104,8 @@ impl Replica {
             ));
         }
         let format = self.machine.format();
-        for own in &self.own_hooks {
+        for own in &self.node_file.hooks {
+            let own = &own.settings;
             let problem = match self.machine.hooks().named(&own.name) {
                 Some((_, hook)) if hook.settings == in_format(own, format) => continue,
                 Some(_) => "has other filters or another queue size than on the leader",

@@ -1,8 +1,5 @@
 //! Queues the frontends' queries for lookups, and returns the results to them.
 
-use std::collections::BTreeMap;
-
-use leasehold_model::host::HostKey;
 use leasehold_model::lookup::AnswerKeys;
 use leasehold_model::network::Link;
 use leasehold_proto::v1::{self, LookupOutcome};
@@ -11,13 +8,11 @@ use leasehold_store_core::manager::ConnectionId;
 use prost::Message;
 
 use super::Replica;
+use super::lookups::Results;
 use crate::clock;
 
 /// A larger query would not fit in a host, together with the answer.
 const QUERY_LEN_MAX: usize = 3072;
-
-/// Results for each connection.
-pub(crate) type Results = BTreeMap<ConnectionId, Vec<v1::QueryResult>>;
 
 impl Replica {
     /// Returns the results that are known at once.
@@ -45,7 +40,7 @@ impl Replica {
     ) -> Option<LookupResult> {
         let failed = |reason: &str| Some(LookupResult::new(LookupOutcome::Failed, reason));
         let link = self.machine.network()?.link_named(&query.link)?;
-        let Some(queue) = self.lookups.get_mut(&link.lookup.as_ref()?.name) else {
+        let Some(queue) = self.node_file.lookups.get(&link.lookup.as_ref()?.name) else {
             return failed("it is missing from the leader's file");
         };
         let keys = AnswerKeys::of_client(link, &query.duid, query.relay_data());
@@ -55,6 +50,7 @@ impl Replica {
         let key = keys.pending(&query.duid);
 
         // While the lookup is pending, the reservations of a stored answer may not have started yet.
+        let mut queue = queue.lock();
         if queue.waiters(&key).is_none() {
             if let Some(result) =
                 queue
@@ -90,25 +86,5 @@ impl Replica {
         self.links_of(lookup)
             .map(|link| self.machine.answers_on(&link.name) as u64)
             .sum()
-    }
-
-    /// Ends a client's pending lookup, and adds the result for each frontend that waits for it.
-    pub(crate) fn finish_lookup(
-        &mut self,
-        lookup: &str,
-        key: HostKey,
-        result: &LookupResult,
-        out: &mut Results,
-    ) {
-        let Some(queue) = self.lookups.get_mut(lookup) else {
-            return;
-        };
-        let waiters = queue.finish(key, result, clock::now());
-        for (id, tag) in waiters.frontends {
-            out.entry(id).or_default().push(result.for_query(tag));
-        }
-        for operator in waiters.operators {
-            operator.send(result.clone()).ok();
-        }
     }
 }

@@ -15,8 +15,8 @@ use leasehold_store_core::manager::{
 use tokio::sync::mpsc;
 
 use super::Replica;
+use super::lookups::Results;
 use super::outbound::{Outbound, PushResult};
-use super::queries::Results;
 use crate::clock;
 use crate::proposal::size;
 
@@ -45,9 +45,9 @@ impl Replica {
         self.audit_queue.reset_proposed();
         self.last_event_proposed = 0;
         self.frontend_processes.clear();
-        self.zone_problems.clear();
-        for queue in self.lookups.values_mut() {
-            queue.clear();
+        self.dns.problems.lock().clear();
+        for queue in self.node_file.lookups.values() {
+            queue.lock().clear();
         }
         self.manager.become_follower(leader_address);
         self.subscribers.clear();
@@ -210,8 +210,10 @@ impl Replica {
             }
             self.outputs = outputs;
         }
-        self.manager.drain_trace_output(&mut self.traced);
-        for traced in self.traced.drain(..) {
+
+        let mut trace_output = Vec::new();
+        self.manager.drain_trace_output(&mut trace_output);
+        for traced in trace_output {
             self.subscribers.deliver(traced);
         }
         self.refresh_states_if_due();

@@ -42,14 +42,11 @@ impl Replica {
             ..
         } = *hook;
         let oldest = self.machine.hooks().events_from(id, 0).next();
-        let problem = if !self.manager.is_leading() {
-            None
-        } else if !self.has_own_hook(&name) {
-            Some("the hook is not in the leader's file".to_owned())
-        } else if pending > 0 {
-            self.hook_problems.get(&name).cloned()
-        } else {
-            None
+        let problem = match self.node_file.hook(&name) {
+            _ if !self.manager.is_leading() => None,
+            None => Some("the hook is not in the leader's file".to_owned()),
+            Some(own) if pending > 0 => own.problem.lock().clone(),
+            Some(_) => None,
         };
         v1::HookInfo {
             lag_secs: oldest.map_or(0, |event| {
@@ -136,7 +133,7 @@ impl AdminService {
     ) -> Result<v1::RemoveHookAnswer, Status> {
         self.prepare_write().await?;
         self.require_format(FORMAT_HOOKS)?;
-        if self.replica.lock().has_own_hook(name) {
+        if self.replica.lock().node_file.hook(name).is_some() {
             return Err(Status::failed_precondition(format!(
                 "hook {name} is still configured on {}: delete it from every store node's file and run \
                  `systemctl reload leasehold-store` first",

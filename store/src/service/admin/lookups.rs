@@ -22,7 +22,7 @@ use super::search::TEXT_LEN_MAX;
 use super::{AdminService, errors, lease_loss};
 use crate::clock;
 use crate::replica::Replica;
-use crate::replica::lookups::LookupQueue;
+use crate::replica::lookups::{LookupQueue, SharedQueue};
 use crate::search::Record;
 
 /// How long a failure or an invalid answer is reported.
@@ -32,9 +32,10 @@ const MATCHES_MAX: usize = 100;
 
 impl Replica {
     pub(super) fn lookup_infos(&self) -> Vec<v1::LookupInfo> {
-        self.lookups
+        self.node_file
+            .lookups
             .values()
-            .map(|queue| self.lookup_info(queue))
+            .map(|queue| self.lookup_info(&queue.lock()))
             .collect()
     }
 
@@ -61,8 +62,9 @@ impl Replica {
 
     pub(super) fn lookup_warnings(&self) -> Vec<Warning> {
         let mut warnings = Vec::new();
-        for (name, queue) in &self.lookups {
-            let problem = self.lookup_info(queue).problem;
+        for (name, queue) in &self.node_file.lookups {
+            let queue = queue.lock();
+            let problem = self.lookup_info(&queue).problem;
             if !problem.is_empty() {
                 warnings.push(Warning::new(
                     WarningCode::LookupFailing,
@@ -89,7 +91,7 @@ impl Replica {
         link.lookup
             .as_ref()
             .map(|lookup| &*lookup.name)
-            .filter(|name| !self.lookups.contains_key(*name))
+            .filter(|name| !self.node_file.lookups.contains_key(*name))
     }
 
     /// Refuses a network in which a link starts to use an unknown lookup, since none of its new clients would be served.
@@ -228,15 +230,17 @@ impl AdminService {
     ) -> Result<v1::ConfirmLookupAnswer, Status> {
         self.prepare_write().await?;
 
-        let mut replica = self.replica.lock();
-        let Some(queue) = replica.lookups.get_mut(name) else {
+        let Some(queue) = self.lookup_queue(name) else {
             return Err(Status::not_found(
                 "there is no such lookup; see `leasehold lookups`",
             ));
         };
-        Ok(v1::ConfirmLookupAnswer {
-            clients: queue.removals.confirm_held() as u64,
-        })
+        let clients = queue.lock().removals.confirm_held() as u64;
+        Ok(v1::ConfirmLookupAnswer { clients })
+    }
+
+    fn lookup_queue(&self, name: &str) -> Option<SharedQueue> {
+        self.replica.lock().node_file.lookups.get(name).cloned()
     }
 
     pub(super) async fn handle_lookup_client(
@@ -248,7 +252,8 @@ impl AdminService {
         let client = self.find_client(request).await?;
         // A request that is in flight may return what the system knew before the operator's change.
         self.await_lookup(&client, None).await;
-        if let Some(queue) = self.replica.lock().lookups.get_mut(&client.lookup) {
+        if let Some(queue) = self.lookup_queue(&client.lookup) {
+            let mut queue = queue.lock();
             queue.results.forget(&client.key);
             if let Some((host, _)) = &client.answer
                 && action == Action::Refresh
@@ -355,8 +360,8 @@ impl AdminService {
     ) -> Option<LookupResult> {
         let (reply, result) = oneshot::channel();
         {
-            let mut replica = self.replica.lock();
-            let queue = replica.lookups.get_mut(&client.lookup)?;
+            let queue = self.lookup_queue(&client.lookup)?;
+            let mut queue = queue.lock();
             let waiters = match query {
                 Some(query) => queue.push(client.key.clone(), query.clone()),
                 None => queue.waiters(&client.key),

@@ -1,5 +1,7 @@
 //! Lists the DNS names of leases and retries their updates.
 
+use std::collections::BTreeMap;
+
 use std::ops::Bound;
 
 use leasehold_proto::convert;
@@ -42,10 +44,10 @@ pub(super) fn page(
             && (fqdn.is_empty() || row.fqdn.eq_ignore_ascii_case(fqdn))
             && (only.is_none() || row.address == request.address)
     };
-    let zone = |(zone, problem): (&String, &String)| v1::ZoneUpdate {
-        zone: zone.clone(),
+    let zone = |(zone, problem)| v1::ZoneUpdate {
+        zone,
         state: UpdateState::Waiting.into(),
-        problem: problem.clone(),
+        problem,
         old_fqdn: String::new(),
     };
     Ok(v1::ListNamesAnswer {
@@ -58,16 +60,16 @@ pub(super) fn page(
             .get(SCAN_LIMIT - 1)
             .map(|row| row.address.clone())
             .unwrap_or_default(),
-        zones: replica.stalled_zones().map(zone).collect(),
+        zones: replica.stalled_zones().into_iter().map(zone).collect(),
     })
 }
 
 impl Replica {
     /// The zones whose pending updates are blocked, each with its error.
-    pub(super) fn stalled_zones(&self) -> impl Iterator<Item = (&String, &String)> {
-        self.zone_problems
-            .iter()
-            .filter(|(zone, _)| self.machine.pending_names(zone).next().is_some())
+    pub(super) fn stalled_zones(&self) -> BTreeMap<String, String> {
+        let mut zones = self.dns.problems.lock().clone();
+        zones.retain(|zone, _| self.machine.pending_names(zone).next().is_some());
+        zones
     }
 }
 
