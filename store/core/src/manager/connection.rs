@@ -80,6 +80,13 @@ impl Connection {
         self.in_flight = self.in_flight.saturating_sub(1);
     }
 
+    /// Whether the session has a load or a catch-up in progress, and is ready for more.
+    pub(super) fn wants_chunk(&self) -> bool {
+        self.stream
+            .as_ref()
+            .is_some_and(|stream| !stream.paused && !stream.is_up_to_date())
+    }
+
     /// Whether a disconnect at `now` means that the frontend is seeking another leader.
     pub(super) fn is_seeking_leader(&self, now: LocalTime) -> bool {
         self.is_stalled(now) || now < self.may_give_up_until
@@ -107,9 +114,15 @@ pub(super) struct Stream {
     pub(super) sent_liveness: BTreeMap<FrontendId, Liveness>,
     /// The traces last sent to this session.
     pub(super) sent_traces: Vec<TraceId>,
-    /// The last heartbeat and its arrival time.
-    pub(super) heartbeat: Option<(LocalTime, Heartbeat)>,
+    pub(super) heartbeat: Option<LastHeartbeat>,
     pub(super) draining: Progress,
+}
+
+/// A session's last heartbeat.
+#[derive(Debug)]
+pub(super) struct LastHeartbeat {
+    pub(super) arrived_at: LocalTime,
+    pub(super) message: Heartbeat,
 }
 
 /// When a session last reported leases, or had none to report (FO-708).
@@ -148,13 +161,5 @@ impl Stream {
     /// Whether the session has been sent everything that concerns it.
     pub(super) fn is_up_to_date(&self) -> bool {
         self.catching_up.is_none() && self.load.is_none()
-    }
-}
-
-impl Connection {
-    pub(super) fn wants_chunk(&self) -> bool {
-        self.stream
-            .as_ref()
-            .is_some_and(|s| !s.paused && (s.load.is_some() || s.catching_up.is_some()))
     }
 }

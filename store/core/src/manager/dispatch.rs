@@ -1,6 +1,7 @@
 //! The entry points of the session manager: changes of leadership, messages, applied entries, outcomes and time.
 
 use super::connection::{Connection, ConnectionId, Proposal, Token};
+use super::eviction::has_ended;
 use super::hosts;
 use super::state::{ManagerOutput, SessionManager};
 use super::survivors::Survivors;
@@ -30,6 +31,7 @@ impl SessionManager {
     pub fn become_leader(&mut self, now: LocalTime, machine: &Machine) {
         self.leading = true;
         self.leader_address = None;
+
         let wait_until = Some(now + self.settings.survivor_wait);
         self.survivors = Survivors {
             wait_until,
@@ -37,14 +39,16 @@ impl SessionManager {
             has_inherited_sessions: machine.sessions().next().is_some(),
             ..Survivors::default()
         };
+
         self.history.init_floor(machine.applied());
         self.set_network(machine.network().cloned());
+
         // Do not presume a frontend live if it stopped cleanly, was declared down, is past its deadline or never had
         // a session, because its partner would keep deferring to it.
-        let serves =
-            |s: &SessionView| s.current && !s.closed && !s.ended && s.declared_down.is_none();
+        let serves = |s: &SessionView| s.current && !has_ended(s);
         self.liveness
             .presume_live(machine.sessions().filter(serves).map(|s| s.frontend), now);
+
         let others: Vec<FrontendId> = machine
             .sessions()
             .map(|s| s.frontend)
@@ -53,6 +57,7 @@ impl SessionManager {
         for frontend in &others {
             self.liveness.track(frontend);
         }
+
         // The next heartbeats rebuild link and relay state.
         self.links.clear();
         self.relays.clear();
@@ -63,10 +68,12 @@ impl SessionManager {
     pub fn become_follower(&mut self, leader_address: Option<String>) {
         self.leading = false;
         self.leader_address = leader_address;
+
         let ids: Vec<ConnectionId> = self.connections.keys().copied().collect();
         for id in ids {
             self.refuse_not_leader(id);
         }
+
         self.tokens.clear();
         self.liveness.clear();
         self.links.clear();
@@ -86,6 +93,7 @@ impl SessionManager {
             self.refuse_not_leader(id);
             return;
         }
+
         match (message, self.connections.contains_key(&id)) {
             (ToStore::Hello(hello), false) => self.handle_hello(now, id, hello, machine),
             (ToStore::Hello(_), true) => self.refuse(id, RefusalReason::Protocol, "a second Hello"),
@@ -97,6 +105,7 @@ impl SessionManager {
             (ToStore::JournalBatch(batch), true) => self.handle_journal_batch(now, id, batch),
             (message, true) => self.handle_session_message(now, id, message, machine),
         }
+
         self.release_held(now, machine);
         self.broadcast_liveness();
     }
@@ -106,7 +115,11 @@ impl SessionManager {
         let Some(connection) = self.remove(id) else {
             return;
         };
+
         let is_seeking_leader = connection.is_seeking_leader(now);
+
+        // The end of an older session's connection says nothing about a frontend that has a newer
+        // one.
         if let Some(stream) = connection.stream
             && !self.has_newer(&connection.frontend, stream.epoch)
         {
@@ -117,6 +130,7 @@ impl SessionManager {
                 self.liveness.mark_down(&connection.frontend);
             }
         }
+
         self.broadcast_liveness();
     }
 
@@ -130,19 +144,23 @@ impl SessionManager {
     ) {
         let events: Arc<[Event]> = applied.events.iter().cloned().collect();
         self.history.push(index, &events, self.network.as_ref());
+
         // A session resumes at or after its acknowledgement. Any that needs more than the history holds reloads.
         let running = machine
             .sessions()
             .filter(|s| !s.closed && s.proven_terminated.is_none());
         self.history
             .trim(running.map(|s| s.acked_index).min().unwrap_or(index));
+
         let joined = self.update_network(index, &events, machine);
         if !self.leading || events.is_empty() {
             return;
         }
+
         let is_new_network = events
             .iter()
             .any(|e| matches!(e.event, StoreEvent::Network(_)));
+
         let connected: Vec<(Epoch, ConnectionId)> =
             self.by_epoch.iter().map(|(e, id)| (*e, *id)).collect();
         for (epoch, id) in connected {
@@ -152,6 +170,7 @@ impl SessionManager {
             else {
                 continue;
             };
+
             if hosts::would_misread(*level, &events) {
                 self.refuse_outdated(id);
             } else if is_new_network && !self.admits(id, epoch, machine) {
@@ -166,6 +185,7 @@ impl SessionManager {
                 self.send_entry(id, index, &events, machine);
             }
         }
+
         self.tick_detectors(now);
     }
 
@@ -185,6 +205,7 @@ impl SessionManager {
             return;
         };
         connection.record_outcome(now);
+
         match (proposal, outcome) {
             (_, Err(())) => self.close(id),
             (_, Ok(Outcome::DataLost)) => self.refuse_after_data_loss(id, machine),
@@ -222,6 +243,7 @@ impl SessionManager {
                 "the cluster is still bootstrapping",
             ),
         }
+
         self.broadcast_liveness();
     }
 
@@ -230,8 +252,10 @@ impl SessionManager {
         if !self.leading {
             return;
         }
+
         self.release_held(now, machine);
         self.tick_detectors(now);
+
         let ids: Vec<ConnectionId> = self
             .connections
             .iter()
@@ -266,18 +290,20 @@ impl SessionManager {
         if self.survivors.wait_until.is_some_and(|until| until <= now) {
             self.survivors.wait_until = None;
         }
-        if self.survivors.wait_until.is_some()
+
+        let is_waiting = self.survivors.wait_until.is_some()
             && (machine.time() < machine.grants_held_until()
-                || self.partners().any(|f| !self.survivors.seen.contains(&f)))
-        {
+                || self.partners().any(|f| !self.survivors.seen.contains(&f)));
+        if is_waiting {
             return;
         }
+
         for (token, command) in self.survivors.held.drain(..) {
-            if self
+            let is_connected = self
                 .tokens
                 .get(&token)
-                .is_some_and(|(id, _)| self.connections.contains_key(id))
-            {
+                .is_some_and(|(id, _)| self.connections.contains_key(id));
+            if is_connected {
                 self.out.push(ManagerOutput::Propose { token, command });
             } else {
                 self.tokens.remove(&token);
@@ -320,6 +346,7 @@ impl SessionManager {
         let Some(latest) = latest else {
             return Vec::new();
         };
+
         let mut joined = Vec::new();
         for relationship in &latest.relationships {
             let old = self
@@ -329,6 +356,7 @@ impl SessionManager {
             if old.is_none() && !machine.has_leases_of(relationship.id) {
                 continue;
             }
+
             let partners = std::iter::once(&relationship.primary).chain(&relationship.secondary);
             joined.extend(
                 partners
@@ -336,10 +364,12 @@ impl SessionManager {
                     .cloned(),
             );
         }
+
         for frontend in &joined {
             self.joined.insert(frontend.clone(), index);
         }
         self.set_network(Some(Arc::clone(latest)));
+
         if self.leading {
             let partners: Vec<FrontendId> = self.partners().collect();
             for frontend in &partners {

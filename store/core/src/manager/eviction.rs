@@ -17,13 +17,15 @@ impl SessionManager {
         let Some(connection) = self.connections.get(&id) else {
             return;
         };
+
         let is_successor =
             |s: &SessionView| s.current && s.frontend == connection.frontend && s.epoch > epoch;
         // A delayed Hello opens a session that no process uses. It never sends a batch.
-        if machine
+        let has_running_successor = machine
             .sessions()
-            .any(|s| is_successor(&s) && s.applied_sequence.0 > 0 && !has_ended(&s))
-        {
+            .any(|s| is_successor(&s) && s.applied_sequence.0 > 0 && !has_ended(&s));
+
+        if has_running_successor {
             let detail =
                 "a newer process is running under this frontend's name: stop one of the two";
             self.refuse(id, RefusalReason::Superseded, detail);

@@ -19,14 +19,30 @@ const POOLS_PER_PASS: usize = 1024;
 /// Tracks pools reported as full or nearly full.
 #[derive(Debug, Default)]
 pub struct FullPools {
-    /// By pool name: whether it was reported full, and when it was last at or above [`RECOVERY_PERCENT`].
-    reported: BTreeMap<String, (bool, ClusterTime)>,
+    /// By pool name.
+    reported: BTreeMap<String, Reported>,
     /// Slots set aside per pool at the last count.
     set_aside: BTreeMap<PoolId, u128>,
     /// Where the next pass starts.
     cursor: PoolId,
-    /// If the last pass stopped within that pool: the next slot, and the count so far.
-    unfinished: Option<(u64, u128)>,
+    /// Set if the last pass stopped within that pool.
+    unfinished: Option<UnfinishedCount>,
+}
+
+/// What the journal last said about a pool.
+#[derive(Debug, Clone, Copy)]
+struct Reported {
+    /// Otherwise it was reported as nearly full.
+    is_full: bool,
+    /// When it was last at or above [`RECOVERY_PERCENT`].
+    high_at: ClusterTime,
+}
+
+#[derive(Debug, Clone, Copy, Default)]
+struct UnfinishedCount {
+    next_slot: u64,
+    /// The slots set aside before `next_slot`.
+    slots: u128,
 }
 
 impl FullPools {
@@ -40,14 +56,15 @@ impl FullPools {
                 return false;
             }
 
-            let (from, earlier) = unfinished
-                .filter(|_| pool.id == self.cursor)
-                .unwrap_or_default();
-            let part = machine.count_set_aside(pool.id, from, RECORDS_PER_PASS);
-            let slots = earlier + part.slots;
-            if let Some(next) = part.next {
+            let earlier = match unfinished {
+                Some(count) if pool.id == self.cursor => count,
+                _ => UnfinishedCount::default(),
+            };
+            let part = machine.count_set_aside(pool.id, earlier.next_slot, RECORDS_PER_PASS);
+            let slots = earlier.slots + part.slots;
+            if let Some(next_slot) = part.next {
                 self.cursor = pool.id;
-                self.unfinished = Some((next, slots));
+                self.unfinished = Some(UnfinishedCount { next_slot, slots });
                 return false;
             }
 
@@ -97,18 +114,28 @@ impl FullPools {
                 );
                 events.push(JournalEvent::new(at, pool.name, what, &reason, is_alarm));
             };
+
             let reported = match before.remove(pool.name) {
-                None | Some((false, _)) if pool.reaches(100) => {
+                None | Some(Reported { is_full: false, .. }) if pool.reaches(100) => {
                     emit("FULL", true);
-                    (true, at)
+                    Reported {
+                        is_full: true,
+                        high_at: at,
+                    }
                 }
                 None if pool.reaches(NEARLY_FULL_PERCENT) => {
                     emit("NEARLY-FULL", true);
-                    (false, at)
+                    Reported {
+                        is_full: false,
+                        high_at: at,
+                    }
                 }
                 None => continue,
-                Some((is_full, _)) if pool.reaches(RECOVERY_PERCENT) => (is_full, at),
-                Some(reported) if at < reported.1 + RECOVERY_DELAY => reported,
+                Some(reported) if pool.reaches(RECOVERY_PERCENT) => Reported {
+                    high_at: at,
+                    ..reported
+                },
+                Some(reported) if at < reported.high_at + RECOVERY_DELAY => reported,
                 Some(_) => {
                     emit("HAS-ROOM", false);
                     continue;

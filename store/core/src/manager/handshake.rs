@@ -6,7 +6,7 @@ use super::hosts::{self, would_misread};
 use super::state::{ManagerOutput, SessionManager};
 use crate::machine::{Command, FORMAT_RECOVERY, Machine, SessionOrigin, SessionView};
 use leasehold_model::session::{
-    FromStore, Hello, RefusalReason, StoreEvent, StreamEntry, ToStore, Welcome,
+    FromStore, Hello, PreviousSession, RefusalReason, StoreEvent, StreamEntry, ToStore, Welcome,
 };
 use leasehold_proto::sabotage::{Mechanism, is_off};
 use leasehold_proto::time::LocalTime;
@@ -27,45 +27,23 @@ impl SessionManager {
     ) {
         let frontend = hello.frontend.clone();
         let evidence = hello.evidence();
-        let inquiries = VecDeque::new();
-        let connection = Connection {
-            frontend: frontend.clone(),
-            level: hello.level,
-            awaits_survivors: self.survivors.must_precede(evidence.as_ref(), machine),
-            has_handover: evidence.as_ref().is_some_and(|session| {
-                [session.cluster, session.handover_from]
-                    .iter()
-                    .any(|id| !id.is_none() && machine.predecessors().contains(id))
-            }),
-            opening: None,
-            stream: None,
-            in_flight: 0,
-            waiting_since: now,
-            may_give_up_until: now,
-            inquiries,
-        };
-        self.connections.insert(id, connection);
-        if self.survivors.wait_until.is_some() {
-            self.survivors.seen.insert(frontend.clone());
-        }
+        self.add_connection(now, id, &hello, evidence.as_ref(), machine);
+
         // A rolled-back log soon reaches its old length again, so count only entries that the frontend can have seen.
         let sent = if self.survivors.welcomed.contains(&frontend) {
             machine.applied()
         } else {
             self.survivors.inherited
         };
-        // A machine may have been moved from another site, so its disk says nothing about other clusters.
-        let saved = hello.predecessor.position.filter(|saved| {
-            saved.cluster == machine.cluster_id() && !is_off(Mechanism::SavedPosition)
-        });
-        let evidence = evidence.or(saved.map(Into::into));
+        let evidence = evidence.or_else(|| saved_session(&hello, machine));
         let origin = evidence.as_ref().map_or(SessionOrigin::Own, |session| {
             machine.origin_of(&frontend, session, sent)
         });
+
         if let (SessionOrigin::Unknown { .. }, Some(session)) = (origin, evidence) {
             // Only a commit can tell data loss from a stale leader. In both cases, a Welcome would make the frontend
             // forget acknowledgements that it has received (FO-905).
-            if machine.format() >= FORMAT_RECOVERY {
+            if records_data_loss(machine) {
                 let report = Command::ReportSession {
                     frontend,
                     session: Box::new(session),
@@ -79,6 +57,7 @@ impl SessionManager {
             }
             return;
         }
+
         if origin == SessionOrigin::Lost || machine.is_rolled_back() {
             self.refuse_after_data_loss(id, machine);
             return;
@@ -90,6 +69,7 @@ impl SessionManager {
         if self.refuse_if_outdated(id, machine) {
             return;
         }
+
         if hello.resume_epoch.is_none() {
             if let Some(connection) = self.connections.get_mut(&id) {
                 connection.opening = Some(Box::new(hello));
@@ -97,6 +77,7 @@ impl SessionManager {
             self.continue_opening(now, id, machine);
             return;
         }
+
         if origin == SessionOrigin::Replaced {
             let detail = format!(
                 "session {} was opened before the cluster was restored or replaced",
@@ -105,6 +86,7 @@ impl SessionManager {
             self.refuse(id, RefusalReason::UnknownSession, &detail);
             return;
         }
+
         match machine.session(hello.resume_epoch) {
             None => self.refuse_evicted(id, hello.resume_epoch, machine),
             Some(session) if session.frontend != frontend => {
@@ -121,17 +103,49 @@ impl SessionManager {
         }
     }
 
+    /// Tracks a connection from its Hello on. `evidence` is the frontend's last session, if it had one.
+    fn add_connection(
+        &mut self,
+        now: LocalTime,
+        id: ConnectionId,
+        hello: &Hello,
+        evidence: Option<&PreviousSession>,
+        machine: &Machine,
+    ) {
+        let has_handover = evidence.is_some_and(|session| {
+            [session.cluster, session.handover_from]
+                .iter()
+                .any(|id| !id.is_none() && machine.predecessors().contains(id))
+        });
+        let connection = Connection {
+            frontend: hello.frontend.clone(),
+            level: hello.level,
+            awaits_survivors: self.survivors.must_precede(evidence, machine),
+            has_handover,
+            opening: None,
+            stream: None,
+            in_flight: 0,
+            waiting_since: now,
+            may_give_up_until: now,
+            inquiries: VecDeque::new(),
+        };
+        self.connections.insert(id, connection);
+
+        if self.survivors.wait_until.is_some() {
+            self.survivors.seen.insert(hello.frontend.clone());
+        }
+    }
+
+    /// Whether a connection's frontend may have this session. After a restore, one that the configuration does not
+    /// list may connect to hand over, because it may have a newer configuration.
     pub(super) fn admits(&self, id: ConnectionId, epoch: Epoch, machine: &Machine) -> bool {
-        self.connections.get(&id).is_some_and(
-            |Connection {
-                 frontend,
-                 has_handover,
-                 ..
-             }| {
-                machine.admits(frontend, epoch)
-                    || *has_handover && machine.expects_handover(frontend)
-            },
-        )
+        let Some(connection) = self.connections.get(&id) else {
+            return false;
+        };
+
+        let frontend = &connection.frontend;
+        machine.admits(frontend, epoch)
+            || connection.has_handover && machine.expects_handover(frontend)
     }
 
     /// The frontend keeps its state, continues to serve and retries.
@@ -183,12 +197,15 @@ impl SessionManager {
         let token = Token(self.last_token);
         let is_report = matches!(proposal, Proposal::Report);
         self.tokens.insert(token, (id, proposal));
+
         if let Some(connection) = self.connections.get_mut(&id) {
             connection.record_proposal(now);
+            // A report is the evidence that the others wait for, so it is never held.
             if connection.awaits_survivors && !is_report {
                 return self.survivors.held.push((token, command));
             }
         }
+
         self.out.push(ManagerOutput::Propose { token, command });
     }
 
@@ -208,6 +225,7 @@ impl SessionManager {
                 return;
             }
         };
+
         // The configuration may have changed since the Hello.
         if !self.admits(id, epoch, machine) {
             self.refuse_unknown_frontend(id, &session.frontend);
@@ -216,11 +234,13 @@ impl SessionManager {
         if self.refuse_if_outdated(id, machine) {
             return;
         }
+
         if let Some(older) = self.by_epoch.get(&epoch).copied().filter(|o| *o != id) {
             self.close(older);
         }
         self.by_epoch.insert(epoch, id);
         self.survivors.welcomed.insert(session.frontend.clone());
+
         // Most loads take milliseconds. A takeover for so short a time would make the partner answer messages that
         // this frontend has already answered.
         let served_before =
@@ -243,33 +263,12 @@ impl SessionManager {
                 },
             });
         }
+
         match resume {
-            Some(index) => {
-                let network = self.history.network_at(index, machine.network());
-                let applied_sequence = session.applied_sequence;
-                let supersedes = Epoch::NONE;
-                let draining = self.was_draining(index, &session.frontend, machine);
-                let welcome = Welcome {
-                    cluster: machine.cluster_id(),
-                    epoch,
-                    index,
-                    resumed: true,
-                    hosts_follow: false,
-                    applied_sequence,
-                    applied_nonce: session.applied_nonce,
-                    network,
-                    supersedes,
-                    draining,
-                    // These are the current values, not those as of `index`. Replaying the remaining events converges
-                    // on the same values.
-                    reconfigure_secret: machine.reconfigure_secret().cloned(),
-                    reconfigure_commands: machine.reconfigure_requests(),
-                };
-                self.out
-                    .push(ManagerOutput::Send(id, FromStore::Welcome(welcome)));
-            }
+            Some(index) => self.welcome_resumed(id, &session, index, machine),
             None => self.welcome_with_load(id, &session, machine),
         }
+
         if session.current && !session.closed {
             // A resumed session was already serving. A new one has no state yet and reports when it is ready.
             match resume {
@@ -278,10 +277,38 @@ impl SessionManager {
                 None => self.liveness.mark_down(&session.frontend),
             }
         }
+
         self.send_liveness(id);
         self.send_traces(id);
         // A short backlog is sent immediately.
         self.send_next_chunk(id, machine);
+    }
+
+    fn welcome_resumed(
+        &mut self,
+        id: ConnectionId,
+        session: &SessionView,
+        index: LogIndex,
+        machine: &Machine,
+    ) {
+        let welcome = Welcome {
+            cluster: machine.cluster_id(),
+            epoch: session.epoch,
+            index,
+            resumed: true,
+            hosts_follow: false,
+            applied_sequence: session.applied_sequence,
+            applied_nonce: session.applied_nonce,
+            network: self.history.network_at(index, machine.network()),
+            supersedes: Epoch::NONE,
+            draining: self.was_draining(index, &session.frontend, machine),
+            // These are the current values, not those as of `index`. Replaying the remaining events converges on the
+            // same values.
+            reconfigure_secret: machine.reconfigure_secret().cloned(),
+            reconfigure_commands: machine.reconfigure_requests(),
+        };
+        self.out
+            .push(ManagerOutput::Send(id, FromStore::Welcome(welcome)));
     }
 
     fn welcome_with_load(&mut self, id: ConnectionId, session: &SessionView, machine: &Machine) {
@@ -292,12 +319,14 @@ impl SessionManager {
         } else {
             newest_session(machine, &session.frontend)
         };
+
         // The session may have missed its `Superseded` event, so resend it under the last applied index. Nothing
         // above that index has been sent yet.
         let index = match superseded_by {
             Some(_) => LogIndex(applied.0.saturating_sub(1)),
             None => applied,
         };
+
         let welcome = Welcome {
             cluster: machine.cluster_id(),
             epoch,
@@ -314,6 +343,7 @@ impl SessionManager {
         };
         self.out
             .push(ManagerOutput::Send(id, FromStore::Welcome(welcome)));
+
         if let Some(by) = superseded_by {
             let at = session.superseded_index;
             let entry = StreamEntry {
@@ -360,7 +390,9 @@ impl SessionManager {
             );
             return;
         };
-        let (epoch, frontend) = (stream.epoch, connection.frontend.clone());
+
+        let epoch = stream.epoch;
+        let frontend = connection.frontend.clone();
         let sent = stream.catching_up.unwrap_or(machine.applied());
         match message {
             _ if machine.is_rolled_back() => self.refuse_after_data_loss(id, machine),
@@ -388,12 +420,9 @@ impl SessionManager {
             }
             ToStore::Lookup { link, duid } => {
                 // Omit leases of other relationships: the frontend would receive no updates for them.
-                let is_relevant = |l: &std::sync::Arc<leasehold_proto::lease::Lease>| {
-                    machine.pool_concerns(l.pool, &frontend)
-                };
                 let leases = machine
                     .leases_of_client(link, &duid)
-                    .filter(is_relevant)
+                    .filter(|lease| machine.pool_concerns(lease.pool, &frontend))
                     .collect();
                 let response = FromStore::Lookup {
                     link,
@@ -435,6 +464,7 @@ impl SessionManager {
         let Some(connection) = self.connections.get(&id) else {
             return;
         };
+
         let frontend = connection.frontend.clone();
         let newer = connection
             .stream
@@ -457,11 +487,25 @@ impl SessionManager {
     }
 }
 
+/// Whether a report of an unknown session can be committed as evidence of data loss (R11).
+fn records_data_loss(machine: &Machine) -> bool {
+    machine.format() >= FORMAT_RECOVERY
+}
+
+/// The last session of a restarted frontend, according to the position that it saved on disk (R11).
+fn saved_session(hello: &Hello, machine: &Machine) -> Option<PreviousSession> {
+    let saved = hello.predecessor.position?;
+    // A machine may have been moved from another site, so its disk says nothing about other clusters.
+    let is_evidence = saved.cluster == machine.cluster_id() && !is_off(Mechanism::SavedPosition);
+    is_evidence.then(|| saved.into())
+}
+
 /// Whether a session was superseded by one that has stopped cleanly, was declared down, or is past its deadline.
 fn has_ended_successor(machine: &Machine, frontend: &FrontendId, epoch: Epoch) -> bool {
     if machine.session(epoch).is_none_or(|session| session.current) {
         return false;
     }
+
     let mut current = machine
         .sessions()
         .filter(|s| s.current && s.frontend == *frontend);

@@ -3,7 +3,7 @@
 //! Each session receives the status of its partners and of its own frontend, so both partners choose the responder
 //! from the same data (FO-910). A status is sent exactly when it differs from the last one sent.
 
-use super::connection::{Connection, ConnectionId};
+use super::connection::{Connection, ConnectionId, LastHeartbeat};
 use super::state::{ManagerOutput, SessionManager};
 use crate::machine::{Machine, SessionView};
 use leasehold_model::network::Relationship;
@@ -31,6 +31,7 @@ impl SessionManager {
         machine: &Machine,
     ) {
         self.liveness.record_heartbeat(now);
+
         if let Some(session) = machine
             .session(heartbeat.epoch)
             .filter(|s| s.current && !s.closed)
@@ -44,26 +45,23 @@ impl SessionManager {
                     self.liveness.mark_down(frontend);
                 }
             }
+
             self.check_interfaces(now, frontend, &heartbeat.interfaces);
             self.check_link_reports(now, frontend, &heartbeat);
             self.check_draining(now, id, &session, &heartbeat);
             self.relays.report(frontend, &heartbeat.relays_seen, now);
         }
-        if let Some(stream) = self
-            .connections
-            .get_mut(&id)
-            .and_then(|c| c.stream.as_mut())
-        {
-            stream.heartbeat = Some((now, heartbeat));
+
+        if let Some(stream) = self.stream_mut(id) {
+            stream.heartbeat = Some(LastHeartbeat {
+                arrived_at: now,
+                message: heartbeat,
+            });
         }
     }
 
     fn is_reloading(&self, now: LocalTime, id: ConnectionId) -> bool {
-        let stream = self
-            .connections
-            .get(&id)
-            .and_then(|connection| connection.stream.as_ref());
-        stream
+        self.stream(id)
             .and_then(|stream| stream.reloads_until)
             .is_some_and(|until| now < until)
     }
@@ -82,6 +80,7 @@ impl SessionManager {
         let Some(network) = self.network.clone() else {
             return;
         };
+
         let is_usable = |i: &InterfaceHealth| i.present && i.carrier;
         let disconnected = !interfaces.iter().any(is_usable);
         let mut usable: BTreeMap<LinkId, bool> = BTreeMap::new();
@@ -93,6 +92,7 @@ impl SessionManager {
                 *usable.entry(link.id).or_default() |= is_usable(interface);
             }
         }
+
         for (link, usable) in usable {
             self.links.record_carrier(frontend, link, usable, now);
         }
@@ -109,6 +109,7 @@ impl SessionManager {
                 self.links
                     .record_received(frontend, report.link, report.received, now);
             }
+
             let partners = self.partners_on(frontend, report.link);
             for partner in &partners {
                 if report.received > 0 {
@@ -140,6 +141,7 @@ impl SessionManager {
         let Some(progress) = connection.stream.as_mut().map(|s| &mut s.draining) else {
             return;
         };
+
         let drains = progress.applied != session.applied_sequence || heartbeat.dirty_leases == 0;
         if drains || awaits_commit || !heartbeat.serving {
             progress.applied = session.applied_sequence;
@@ -202,6 +204,7 @@ impl SessionManager {
         if !changed.contains(&true) {
             return;
         }
+
         self.status_changes += 1;
         let ids: Vec<ConnectionId> = self.by_epoch.values().copied().collect();
         for id in ids {
@@ -219,9 +222,11 @@ impl SessionManager {
         let Some(stream) = connection.stream.as_mut() else {
             return;
         };
+
         let relationships = self.network.iter().flat_map(|n| n.relationships.iter());
         let partners = relationships.filter_map(|r| r.partner_of(&connection.frontend));
         let partners: BTreeSet<&FrontendId> = partners.collect();
+
         for frontend in partners.into_iter().chain([&connection.frontend]) {
             let status = Liveness {
                 frontend: frontend.clone(),

@@ -61,10 +61,11 @@ impl History {
         if events.is_empty() {
             return;
         }
-        let network = events
+
+        let changes_network = events
             .iter()
             .any(|e| matches!(e.event, StoreEvent::Network(_)));
-        let before = network.then(|| before.cloned());
+        let before = changes_network.then(|| before.cloned());
         self.events = self.events.saturating_add(events.len());
         self.entries.push_back(Entry {
             index,

@@ -29,6 +29,7 @@ pub(super) fn fill_hosts(machine: &Machine, from: u64, len: usize, chunk: &mut L
     if from == 0 {
         chunk.host_shapes = Some(machine.host_shapes());
     }
+
     let mut hosts = machine.hosts_from(from);
     chunk.hosts.extend(
         hosts
@@ -36,11 +37,11 @@ pub(super) fn fill_hosts(machine: &Machine, from: u64, len: usize, chunk: &mut L
             .take(len)
             .map(|(_, host)| HostEvent::Host(Arc::clone(host))),
     );
-    hosts
-        .next()
-        .map_or(Load::Reservations { after: None }, |(from, _)| {
-            Load::Hosts { from }
-        })
+
+    match hosts.next() {
+        Some((from, _)) => Load::Hosts { from },
+        None => Load::Reservations { after: None },
+    }
 }
 
 /// Adds the next reservations to `chunk` and returns the new load position.
@@ -56,11 +57,13 @@ pub(super) fn fill_reservations(
         .cloned()
         .map(Arc::new)
         .collect();
+
     let after = reservations.last().map(|last| last.prefix);
     chunk.hosts_done = reservations.len() < len;
     chunk
         .hosts
         .extend(reservations.into_iter().map(HostEvent::Reservation));
+
     if chunk.hosts_done {
         Load::Ranges { after: None }
     } else {
@@ -86,6 +89,7 @@ pub(super) fn requested(machine: &Machine, tag: v1::QueryTag, keys: &[HostKey]) 
         {
             chunk.hosts.push(HostEvent::Host(Arc::clone(host)));
         }
+
         for reservation in host
             .fixed
             .iter()
@@ -130,9 +134,11 @@ impl SessionManager {
         refuses
     }
 
-    /// R11: older frontends would give out unconfirmed records. One that stayed up corrects them with the handover in
-    /// its first batch, unless its network is newer than the restored one. Any other is refused that batch, without
-    /// which it cannot serve. Returns whether it was.
+    /// Refuses the first batch of an older frontend that would give out unconfirmed records (R11). Without that batch,
+    /// it cannot serve. Returns whether it was refused.
+    ///
+    /// A frontend that stayed up is accepted, because the handover in its first batch corrects those records, unless
+    /// its network is newer than the restored one.
     pub(super) fn refuse_if_unconfirmed(
         &mut self,
         id: ConnectionId,
@@ -149,6 +155,7 @@ impl SessionManager {
                 .connections
                 .get(&id)
                 .is_some_and(|connection| connection.level < FrontendLevel::THIRD);
+
         if refuses {
             let detail = "the cluster was restored and has unconfirmed leases or reservations, which this frontend's \
                  release could assign twice: upgrade the frontend";

@@ -45,6 +45,7 @@ impl SessionManager {
             let Some(stream) = connection.stream.as_ref().filter(|s| s.is_up_to_date()) else {
                 continue;
             };
+
             let inquiry = Inquiry {
                 requester: stream.epoch,
                 ..inquiry
@@ -52,6 +53,7 @@ impl SessionManager {
             if !machine.pool_concerns(inquiry.pool, &connection.frontend) {
                 continue;
             }
+
             match machine.promiser_of(&inquiry) {
                 Promiser::Unknown => {}
                 // If the requester owns the range, deny directly: it has reported no such lease, so it has not
@@ -71,8 +73,8 @@ impl SessionManager {
         let Some(id) = self.by_epoch.get(&owner) else {
             return;
         };
-        let stream = self.connections.get(id).and_then(|c| c.stream.as_ref());
-        if stream.is_some_and(|s| s.is_up_to_date()) {
+
+        if self.stream(*id).is_some_and(|s| s.is_up_to_date()) {
             self.out
                 .push(ManagerOutput::Send(*id, FromStore::Inquire(inquiry)));
         }

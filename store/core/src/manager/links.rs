@@ -104,8 +104,10 @@ struct LinkState {
     /// hold-down applies.
     has_served: bool,
     received_at: Option<LocalTime>,
-    /// Client messages received in the current and previous [`MUTE_WINDOW`].
-    received: [u64; 2],
+    /// Client messages received in the current [`MUTE_WINDOW`].
+    received: u64,
+    /// The same for the previous window.
+    received_before: u64,
     window_start: LocalTime,
     suspicion: Option<Suspicion>,
 }
@@ -161,13 +163,18 @@ impl Links {
             self.mark_down(frontend, link, LinkDownReason::NoCarrier, now);
             return;
         }
+
         let state = self.states.entry((frontend.clone(), link)).or_default();
-        if !std::mem::replace(&mut state.has_served, true)
-            && state
-                .down
-                .take_if(|d| d.reason == LinkDownReason::NoCarrier)
-                .is_some()
-        {
+        if state.has_served {
+            return;
+        }
+        state.has_served = true;
+
+        // The frontend was only starting up, so the link is marked up without a hold-down.
+        let mark = state
+            .down
+            .take_if(|d| d.reason == LinkDownReason::NoCarrier);
+        if mark.is_some() {
             state.last_hold = Duration::ZERO;
             self.changed = true;
         }
@@ -183,7 +190,7 @@ impl Links {
     ) {
         let state = self.states.entry((frontend.clone(), link)).or_default();
         state.slide(now);
-        state.received[0] = state.received[0].saturating_add(messages);
+        state.received = state.received.saturating_add(messages);
         state.received_at = Some(now);
     }
 
@@ -200,6 +207,7 @@ impl Links {
     ) {
         let state = self.states.entry((frontend.clone(), link)).or_default();
         state.slide(now);
+
         let is_deaf = state.is_deaf(now);
         let window = if is_deaf { DEAF_WINDOW } else { MUTE_WINDOW };
         let recent = state
@@ -213,15 +221,20 @@ impl Links {
         });
         suspicion.reports += 1;
         suspicion.unanswered = suspicion.unanswered.saturating_add(unanswered);
-        let received = state.received[0].saturating_add(state.received[1]);
+
+        let received = state.received.saturating_add(state.received_before);
         let is_mute = suspicion.unanswered >= MUTE_MIN
             && suspicion.unanswered.saturating_mul(MUTE_SHARE) >= received;
-        let reported = suspicion.reports >= REPORTS_MIN;
+        let has_enough_reports = suspicion.reports >= REPORTS_MIN;
         state.suspicion = Some(suspicion);
-        match (reported, is_deaf, is_mute) {
-            (true, true, _) => self.mark_down(frontend, link, LinkDownReason::Deaf, now),
-            (true, false, true) => self.mark_down(frontend, link, LinkDownReason::Mute, now),
-            _ => {}
+
+        if !has_enough_reports {
+            return;
+        }
+        if is_deaf {
+            self.mark_down(frontend, link, LinkDownReason::Deaf, now);
+        } else if is_mute {
+            self.mark_down(frontend, link, LinkDownReason::Mute, now);
         }
     }
 
@@ -236,6 +249,7 @@ impl Links {
         let Some(state) = self.states.get_mut(&(frontend.clone(), link)) else {
             return;
         };
+
         let is_deaf = state.is_deaf(now);
         if let Some(down) = state
             .down
@@ -279,6 +293,7 @@ impl Links {
             down.cause_at = now;
             return;
         }
+
         let relapse = state
             .up_since
             .is_some_and(|up| now.saturating_since(up) < settings.reset_after);
@@ -288,6 +303,7 @@ impl Links {
             Duration::ZERO
         };
         let hold = hold.clamp(settings.hold_down, settings.hold_down_max);
+
         state.last_hold = hold;
         state.suspicion = None;
         state.down = Some(Down {
@@ -357,14 +373,13 @@ impl LinkState {
         if elapsed < MUTE_WINDOW {
             return;
         }
-        self.received = [
-            0,
-            if elapsed < MUTE_WINDOW * 2 {
-                self.received[0]
-            } else {
-                0
-            },
-        ];
+
+        self.received_before = if elapsed < MUTE_WINDOW * 2 {
+            self.received
+        } else {
+            0
+        };
+        self.received = 0;
         self.window_start = now;
     }
 }

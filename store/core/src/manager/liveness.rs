@@ -131,6 +131,7 @@ impl Liveness {
         {
             return;
         }
+
         self.last_heartbeat = None;
         for state in self.states.values_mut() {
             state.until = state.until.max(now + self.timeout);

@@ -40,10 +40,12 @@ impl SessionManager {
             predecessor,
             ..
         } = *hello;
+
         // If its author is still running, the file is on a copy of that machine's disk.
         let working_set = predecessor
             .working_set
             .filter(|set| !self.hears(now, set.author.epoch));
+
         self.propose(
             now,
             id,
@@ -86,17 +88,14 @@ impl SessionManager {
 
     /// Whether a session is connected, and its heartbeats have not timed out.
     fn hears(&self, now: LocalTime, epoch: Epoch) -> bool {
-        let connection = self
-            .by_epoch
-            .get(&epoch)
-            .and_then(|id| self.connections.get(id));
-        let Some(stream) = connection.and_then(|connection| connection.stream.as_ref()) else {
+        let Some(stream) = self.by_epoch.get(&epoch).and_then(|id| self.stream(*id)) else {
             return false;
         };
+
         let last = stream
             .heartbeat
             .as_ref()
-            .map_or(stream.welcomed_at, |(at, _)| *at);
+            .map_or(stream.welcomed_at, |heartbeat| heartbeat.arrived_at);
         now < last + self.settings.heartbeat_timeout
     }
 }

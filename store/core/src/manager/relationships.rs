@@ -159,6 +159,7 @@ impl RelationshipStates {
                 Some(known) if known.state == state => known.since,
                 _ => at,
             };
+
             if known.is_none_or(|known| known.state != state || known.reason != reason) {
                 events.push(JournalEvent::new(
                     at,
@@ -168,6 +169,7 @@ impl RelationshipStates {
                     state.is_alarm(),
                 ));
             }
+
             self.by_relationship.insert(
                 relationship.id,
                 StateSince {
@@ -196,6 +198,7 @@ impl RelationshipStates {
             Some(link) => format!("{frontend} on {}", link.name),
             None => format!("{frontend} on link {}", link.0),
         };
+
         let mut events = Vec::new();
         for ((frontend, link), reason) in now.iter().filter(|(key, _)| !before.contains_key(*key)) {
             let mut partners = serving_partners(frontend, *link).into_iter();
@@ -214,6 +217,7 @@ impl RelationshipStates {
                 true,
             ));
         }
+
         for (frontend, link) in before.keys().filter(|key| !now.contains_key(*key)) {
             let reason = "the link has recovered or was removed from the configuration";
             events.push(JournalEvent::new(
@@ -257,6 +261,7 @@ fn evaluate(
             ),
         );
     };
+
     let second = status_of(secondary);
     let state = match (first, second) {
         (Serving, Serving) => RelationshipState::Normal,
@@ -264,6 +269,7 @@ fn evaluate(
         (Serving, other) | (other, Serving) if other.is_down() => RelationshipState::PartnerDown,
         _ => RelationshipState::CommunicationsInterrupted,
     };
+
     let (first, second) = match (state, relationship.answering, relationship.buckets) {
         (RelationshipState::Normal, Answering::Buckets, BucketMode::HotStandby) => {
             ("is active", "is on standby")

@@ -56,11 +56,13 @@ impl Relays {
         if lists.reported == list {
             return;
         }
+
         for relay in list.iter().flatten() {
             self.announce_at
                 .entry(*relay)
                 .or_insert(now + ANNOUNCE_DELAY);
         }
+
         match (&mut lists.announced, &list) {
             (Some(announced), Some(reported)) => {
                 let before = announced.len();
@@ -74,6 +76,7 @@ impl Relays {
             }
         }
         lists.reported = list;
+
         let reported: Vec<&BTreeSet<u128>> = self
             .lists
             .values()
@@ -81,6 +84,7 @@ impl Relays {
             .collect();
         self.announce_at
             .retain(|relay, _| reported.iter().any(|list| list.contains(relay)));
+
         self.announce_due(now);
     }
 

@@ -1,6 +1,6 @@
 //! The session manager's settings, state and outputs, and the closing of connections.
 
-use super::connection::{Connection, ConnectionId, Proposal, Token};
+use super::connection::{Connection, ConnectionId, LastHeartbeat, Proposal, Stream, Token};
 use super::history::History;
 use super::links::{LinkDown, LinkSettings, Links};
 use super::liveness::Liveness;
@@ -132,11 +132,7 @@ impl SessionManager {
 
     /// Pauses or resumes load chunks for a slow reader. Streamed entries are unaffected; the shell limits those.
     pub fn pause(&mut self, id: ConnectionId, paused: bool) {
-        if let Some(stream) = self
-            .connections
-            .get_mut(&id)
-            .and_then(|c| c.stream.as_mut())
-        {
+        if let Some(stream) = self.stream_mut(id) {
             stream.paused = paused;
         }
     }
@@ -191,25 +187,29 @@ impl SessionManager {
     /// The last heartbeat of a connected session.
     #[must_use]
     pub fn heartbeat_of(&self, epoch: Epoch) -> Option<&Heartbeat> {
-        self.last_heartbeat(epoch).map(|(_, heartbeat)| heartbeat)
+        self.last_heartbeat(epoch).map(|last| &last.message)
     }
 
     /// Whether the session's last heartbeat is within the timeout. An open connection is not enough, because it can
     /// outlast a partition.
     #[must_use]
     pub fn has_recent_heartbeat(&self, now: LocalTime, epoch: Epoch) -> bool {
-        let last_seen = self.last_heartbeat(epoch).map(|(at, _)| *at);
-        last_seen.is_some_and(|at| now < at + self.settings.heartbeat_timeout)
+        self.last_heartbeat(epoch)
+            .is_some_and(|last| now < last.arrived_at + self.settings.heartbeat_timeout)
     }
 
-    fn last_heartbeat(&self, epoch: Epoch) -> Option<&(LocalTime, Heartbeat)> {
+    fn last_heartbeat(&self, epoch: Epoch) -> Option<&LastHeartbeat> {
         let id = self.by_epoch.get(&epoch)?;
-        self.connections
-            .get(id)?
-            .stream
-            .as_ref()?
-            .heartbeat
-            .as_ref()
+        self.stream(*id)?.heartbeat.as_ref()
+    }
+
+    /// A connection's stream. `None` before its Welcome, or if the connection is gone.
+    pub(super) fn stream(&self, id: ConnectionId) -> Option<&Stream> {
+        self.connections.get(&id)?.stream.as_ref()
+    }
+
+    pub(super) fn stream_mut(&mut self, id: ConnectionId) -> Option<&mut Stream> {
+        self.connections.get_mut(&id)?.stream.as_mut()
     }
 
     pub(super) fn refuse(&mut self, id: ConnectionId, reason: RefusalReason, detail: &str) {

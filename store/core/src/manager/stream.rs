@@ -39,7 +39,7 @@ impl SessionManager {
 
     /// Sends the next chunk of a catch-up, or else of a load.
     pub(super) fn send_next_chunk(&mut self, id: ConnectionId, machine: &Machine) {
-        let Some(stream) = self.connections.get(&id).and_then(|c| c.stream.as_ref()) else {
+        let Some(stream) = self.stream(id) else {
             return;
         };
         match (stream.catching_up, stream.load) {
@@ -55,13 +55,18 @@ impl SessionManager {
             self.close(id);
             return;
         }
+
         let Some(connection) = self.connections.get(&id) else {
             return;
         };
         let Some(stream) = &connection.stream else {
             return;
         };
-        let (mut scanned, mut last) = (0, None);
+
+        let epoch = stream.epoch;
+        let frontend = &connection.frontend;
+        let mut scanned = 0;
+        let mut last = None;
         for entry in self
             .history
             .above(sent)
@@ -69,18 +74,14 @@ impl SessionManager {
         {
             scanned += 1;
             last = Some(entry.index);
-            let (epoch, frontend) = (stream.epoch, &connection.frontend);
             if let Some(entry) = entry_for(entry.index, &entry.events, epoch, frontend, machine) {
                 self.out
                     .push(ManagerOutput::Send(id, FromStore::Entry(entry)));
             }
         }
+
         let more = scanned == self.settings.replay_chunk_len;
-        if let Some(stream) = self
-            .connections
-            .get_mut(&id)
-            .and_then(|c| c.stream.as_mut())
-        {
+        if let Some(stream) = self.stream_mut(id) {
             stream.catching_up = if more { last } else { None };
         }
     }
@@ -92,61 +93,76 @@ impl SessionManager {
         let Some(stream) = connection.stream.as_mut() else {
             return;
         };
-        let (frontend, len) = (&connection.frontend, self.settings.load_chunk_len);
+
+        let len = self.settings.load_chunk_len;
         let mut chunk = LoadChunk::default();
-        stream.load = match load {
-            Load::Hosts { from } => Some(hosts::fill_hosts(machine, from, len, &mut chunk)),
-            Load::Reservations { after } => {
-                Some(hosts::fill_reservations(machine, after, len, &mut chunk))
-            }
-            Load::Ranges { after } => {
-                let ranges = machine.owned_ranges_above(after);
-                let concerns = |pool| machine.pool_concerns(pool, frontend);
-                let (ranges, last) =
-                    next_page(ranges, len * RANGES_PER_LEASE, |r| r.range.pool, concerns);
-                chunk.ranges = ranges;
-                Some(match last {
-                    Some(last) => Load::Ranges {
-                        after: Some(last.range),
-                    },
-                    None => Load::Leases { after: None },
-                })
-            }
-            Load::Leases { after } => {
-                let leases = machine.leases_from(after.map_or(Bound::Unbounded, Bound::Excluded));
-                let concerns = |pool| machine.pool_concerns(pool, frontend);
-                let (leases, last) = next_page(leases, len, |lease| lease.pool, concerns);
-                chunk.leases = leases;
-                let has_registrations = machine.registrations_above(None).next().is_some();
-                match last {
-                    Some(last) => Some(Load::Leases {
-                        after: Some(last.prefix),
-                    }),
-                    None => has_registrations.then_some(Load::Registrations { after: None }),
-                }
-            }
-            Load::Registrations { after } => {
-                let registrations = machine.registrations_above(after);
-                let concerns = |link| machine.link_concerns(link, frontend);
-                let (registrations, last) = next_page(registrations, len, |r| r.link, concerns);
-                chunk.registrations = registrations.into_iter().cloned().collect();
-                last.map(|last| Load::Registrations {
-                    after: Some(last.address),
-                })
-            }
-        };
+        stream.load = fill_chunk(machine, &connection.frontend, load, len, &mut chunk);
         chunk.done = stream.load.is_none().then_some(machine.applied());
+
         let next = stream.load;
         if chunk != LoadChunk::default() {
             self.out
                 .push(ManagerOutput::Send(id, FromStore::Load(chunk)));
         }
+
         // Up to the leases, each phase starts immediately after the previous one, so most loads finish in one call.
         if let (Load::Hosts { .. }, Some(next @ Load::Reservations { .. }))
         | (Load::Reservations { .. }, Some(next @ Load::Ranges { .. }))
         | (Load::Ranges { .. }, Some(next @ Load::Leases { .. })) = (load, next)
         {
             self.send_load_chunk(id, next, machine);
+        }
+    }
+}
+
+/// Adds the next records of a load to `chunk`. Returns the new load position, or `None` at the end.
+fn fill_chunk(
+    machine: &Machine,
+    frontend: &FrontendId,
+    load: Load,
+    len: usize,
+    chunk: &mut LoadChunk,
+) -> Option<Load> {
+    match load {
+        Load::Hosts { from } => Some(hosts::fill_hosts(machine, from, len, chunk)),
+        Load::Reservations { after } => Some(hosts::fill_reservations(machine, after, len, chunk)),
+        Load::Ranges { after } => {
+            let ranges = machine.owned_ranges_above(after);
+            let concerns = |pool| machine.pool_concerns(pool, frontend);
+            let (ranges, last) =
+                next_page(ranges, len * RANGES_PER_LEASE, |r| r.range.pool, concerns);
+            chunk.ranges = ranges;
+
+            Some(match last {
+                Some(last) => Load::Ranges {
+                    after: Some(last.range),
+                },
+                None => Load::Leases { after: None },
+            })
+        }
+        Load::Leases { after } => {
+            let leases = machine.leases_from(after.map_or(Bound::Unbounded, Bound::Excluded));
+            let concerns = |pool| machine.pool_concerns(pool, frontend);
+            let (leases, last) = next_page(leases, len, |lease| lease.pool, concerns);
+            chunk.leases = leases;
+
+            let has_registrations = machine.registrations_above(None).next().is_some();
+            match last {
+                Some(last) => Some(Load::Leases {
+                    after: Some(last.prefix),
+                }),
+                None => has_registrations.then_some(Load::Registrations { after: None }),
+            }
+        }
+        Load::Registrations { after } => {
+            let registrations = machine.registrations_above(after);
+            let concerns = |link| machine.link_concerns(link, frontend);
+            let (registrations, last) = next_page(registrations, len, |r| r.link, concerns);
+            chunk.registrations = registrations.into_iter().cloned().collect();
+
+            last.map(|last| Load::Registrations {
+                after: Some(last.address),
+            })
         }
     }
 }
@@ -169,6 +185,7 @@ fn entry_for(
             relevant
         }
     };
+
     let events: Vec<_> = events
         .iter()
         .filter(|e| is_for(e.audience))
@@ -193,6 +210,7 @@ fn next_page<T: Clone, P: Copy + PartialEq>(
         if page.len() >= len || scanned >= len.saturating_mul(SCAN_FACTOR) {
             return (page, last);
         }
+
         let scope = scope(&record);
         let concerned = match cached {
             Some((same, relevant)) if same == scope => relevant,

@@ -21,7 +21,9 @@ pub(super) struct Survivors {
     pub(super) has_inherited_sessions: bool,
     /// The frontends that have sent a Hello during the head start.
     pub(super) seen: BTreeSet<FrontendId>,
+    /// The frontends that this leader has sent a Welcome, and that can therefore have seen its entries.
     pub(super) welcomed: BTreeSet<FrontendId>,
+    /// The proposals that wait for the end of the head start, in order.
     pub(super) held: Vec<(Token, Command)>,
 }
 

@@ -76,6 +76,7 @@ impl Traces {
         if self.active.len() >= TRACES_MAX {
             return Err(TraceRefusal::TooMany);
         }
+
         self.last += 1;
         let id = TraceId(self.last);
         self.active.insert(
@@ -105,6 +106,7 @@ impl Traces {
                 out.push(TraceOutput::Listening(id, frontend.clone()));
             }
         }
+
         let excess = report.events.len().saturating_sub(REPORT_EVENTS_MAX) as u64;
         for mut event in report.events.into_iter().take(REPORT_EVENTS_MAX) {
             let ids: BTreeSet<u64> = event.traces.drain(..).collect();
@@ -117,6 +119,7 @@ impl Traces {
                 out.push(TraceOutput::Event(Box::new(event)));
             }
         }
+
         let dropped = report.dropped.saturating_add(excess);
         if dropped > 0 {
             out.extend(
