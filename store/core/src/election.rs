@@ -45,6 +45,7 @@ pub fn may_lead(candidate: LogEnd, evidence: &Evidence) -> bool {
         Phase::Starting => is_best,
         Phase::Running => true,
     };
+
     // With all voters present, waiting cannot bring entries back, and it takes a leader to record their loss.
     (evidence.all_present && is_best)
         || (has_waited && candidate.index >= evidence.committed)

@@ -44,6 +44,7 @@ impl Rows {
         let start = self.bytes.len();
         key(&mut self.bytes);
         let key_end = self.bytes.len();
+
         let value_len = value.map(|value| {
             value(&mut self.bytes);
             self.bytes.len() - key_end

@@ -58,7 +58,8 @@ pub fn after<'m>(
 pub(super) fn complete(
     mut host: v1::Host,
     network: &Network,
-    (query, keys): (&v1::HostQuery, &AnswerKeys),
+    query: &v1::HostQuery,
+    keys: &AnswerKeys,
     old: Option<&Host>,
     now: ClusterTime,
 ) -> Result<Host, String> {
@@ -96,17 +97,21 @@ pub(super) fn complete(
     if host.description.is_empty() {
         host.description = given_name;
     }
-    (host.link, host.inventory) = (query.link.clone(), String::new());
+    host.link.clone_from(&query.link);
+    host.inventory = String::new();
     host.duid = keys.key.fields()[KeyField::Duid as usize].to_vec();
+
     let old = old.and_then(Host::answer);
     let answer = host.answer.get_or_insert_default();
     answer.since_ms = old.map_or(now.as_millis(), |old| old.since_ms);
-    (answer.duid, answer.query) = (query.duid.clone(), query.encode_to_vec());
+    answer.duid.clone_from(&query.duid);
+    answer.query = query.encode_to_vec();
     answer.alias = keys
         .alias
         .as_ref()
         .map(|alias| alias.as_bytes().to_vec())
         .unwrap_or_default();
+
     let checked = network.check_hosts([&host]).swap_remove(0);
     checked.map_err(|errors| Vec::from_iter(errors.iter().map(ToString::to_string)).join("; "))
 }
@@ -145,6 +150,7 @@ pub(super) fn is_for(machine: &Machine, host: &Host, query: &v1::HostQuery) -> b
     let Some(asked) = stored_query(host) else {
         return false;
     };
+
     if !has_pseudo_duid(&host.key) {
         return asked.duid == query.duid || is_same_device(&asked, query);
     }
@@ -310,6 +316,8 @@ pub fn replace_invalid(machine: &Machine, invalid: &[Arc<Host>]) -> v1::ChangeAn
         let rival = put
             .get(&new.name)
             .or(machine.host_named(&new.name).map(AsRef::as_ref));
+
+        // An answer replaces its rival only if it is in use and the rival is not.
         if rival.is_none_or(|rival| is_in_use(old) && !is_in_use(rival)) {
             put.insert(new.name.clone(), new);
         }
@@ -325,12 +333,7 @@ pub fn replace_invalid(machine: &Machine, invalid: &[Arc<Host>]) -> v1::ChangeAn
 fn with_current_key(machine: &Machine, old: &Host) -> Option<Host> {
     let network = machine.network()?;
     let (query, keys) = query_of(network, old).filter(|(_, keys)| keys.key != old.key)?;
-    complete(
-        as_given(old),
-        network,
-        (&query, &keys),
-        Some(old),
-        machine.time(),
-    )
-    .ok()
+
+    let now = machine.time();
+    complete(as_given(old), network, &query, &keys, Some(old), now).ok()
 }

@@ -98,13 +98,7 @@ impl Resolution {
         mut verdict: Verdict,
     ) {
         if let Check::Probing { probes, first } = &mut self.check {
-            let is_working = match (&*first, &verdict) {
-                (Verdict::Accepted(first), Verdict::Accepted(other)) => {
-                    answer::count_reserved(other) > answer::count_reserved(first)
-                }
-                (_, other) => matches!(other, Verdict::Accepted(_) | Verdict::LoggedIn(_)),
-            };
-            if is_working {
+            if shows_system_works(first, &verdict) {
                 self.check = Check::Passed;
                 return;
             }
@@ -113,6 +107,8 @@ impl Resolution {
             if !probes.is_empty() {
                 return;
             }
+
+            // No other client got a better response, so go on with the doubtful one.
             verdict = std::mem::replace(first, Verdict::Refused);
             self.check = Check::Failed;
         }
@@ -171,11 +167,13 @@ impl Resolution {
             }
         }
 
+        // Removals count against a limit, so that a faulty system cannot cut off all its clients.
         let drops = |classes: &[String]| answer::has_class_that_drops(client.network, classes);
         let is_suspension =
             accepted.is_some_and(|new| drops(&new.classes)) && !drops(&stored.settings().classes);
         let is_removal =
             omits_addresses || is_suspension || is_refusal && client.own_answer().is_some();
+
         let is_doubtful = !is_confirmed
             && (matches!(self.check, Check::Failed)
                 || is_removal && !removals.admit(self.count_answers(client), now));
@@ -255,7 +253,7 @@ impl Resolution {
     ) -> LookupResult {
         let Some(host) = client.answer_of_session(user) else {
             // The server sends the client's attributes only once its sessions have ended.
-            if client.machine.format() >= FORMAT_RADIUS_LOGINS {
+            if records_logins(client.machine) {
                 self.stop_sessions.extend(client.open_sessions(user));
             }
             return LookupResult::new(LookupOutcome::Refused, "its user is already logged in");
@@ -278,7 +276,7 @@ impl Resolution {
         } = client;
 
         // Nodes of the previous release would drop the field, and so differ from the others.
-        if machine.format() < FORMAT_RADIUS_LOGINS
+        if !records_logins(machine)
             && let Some(user) = host
                 .answer
                 .as_mut()
@@ -287,7 +285,7 @@ impl Resolution {
             user.login = None;
         }
 
-        let host = match answer::complete(host, network, (query, keys), client.own_answer(), now) {
+        let host = match answer::complete(host, network, query, keys, client.own_answer(), now) {
             Ok(host) => host,
             Err(why) => return LookupResult::new(LookupOutcome::Invalid, why),
         };
@@ -321,6 +319,8 @@ impl Resolution {
             return accepted;
         }
 
+        // Position 0 is the client that was looked up. The others are those whose answers are in
+        // its way.
         let position = self.results.len();
         if position == 0 {
             self.make_room(machine, now, &host);
@@ -330,8 +330,10 @@ impl Resolution {
             self.remove.push(host.name.to_string());
             self.put.push((position, host));
         } else {
+            // It must be stored first, to give up the address that the client is to get.
             self.put.insert(0, (position, host));
         }
+
         LookupResult {
             changed: true,
             ..accepted
@@ -355,10 +357,7 @@ impl Resolution {
         };
 
         for (prefix, other) in rivals(machine, host) {
-            // The state machine passes a device's reservations to its new DUID.
-            let is_inherited =
-                machine.format() >= FORMAT_DEVICE_ANSWERS && is_for_same_device(other, host);
-            if other.answer().is_none() || is_inherited {
+            if other.answer().is_none() || is_inherited(machine, other, host) {
                 continue;
             }
 
@@ -386,6 +385,7 @@ impl Resolution {
         if self.remove.is_empty() && self.put.is_empty() && self.stop_sessions.is_empty() {
             return None;
         }
+
         Some(v1::ChangeAnswers {
             remove: self.remove.clone(),
             stop_sessions: self
@@ -439,8 +439,29 @@ impl Resolution {
                 self.results[*position] = LookupResult::new(LookupOutcome::Invalid, reason);
             }
         }
+
         self.queries.into_iter().zip(self.results).collect()
     }
+}
+
+/// Whether the verdict on a probe is better than the doubtful one on the client, which a faulty system would not do.
+fn shows_system_works(doubtful: &Verdict, probe: &Verdict) -> bool {
+    match (doubtful, probe) {
+        (Verdict::Accepted(doubtful), Verdict::Accepted(probe)) => {
+            answer::count_reserved(probe) > answer::count_reserved(doubtful)
+        }
+        _ => matches!(probe, Verdict::Accepted(_) | Verdict::LoggedIn(_)),
+    }
+}
+
+/// Whether answers record the name with which their client logged in to RADIUS.
+fn records_logins(machine: &Machine) -> bool {
+    machine.format() >= FORMAT_RADIUS_LOGINS
+}
+
+/// Whether the state machine passes the reservations of `old` to `new`, as it does for a device's new DUID.
+fn is_inherited(machine: &Machine, old: &Host, new: &Host) -> bool {
+    machine.format() >= FORMAT_DEVICE_ANSWERS && is_for_same_device(old, new)
 }
 
 fn not_committed() -> LookupResult {
