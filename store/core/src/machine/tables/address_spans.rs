@@ -41,6 +41,7 @@ impl AddressSpans {
     }
 
     pub(crate) fn add(&mut self, mut first: u128, mut last: u128) {
+        // Absorb the spans that overlap the new one or are adjacent to it.
         while let Some((from, to)) = self
             .last_by_first
             .range(..=last.saturating_add(1))
@@ -51,8 +52,10 @@ impl AddressSpans {
             self.change_span(from, |spans| {
                 spans.remove(&from);
             });
-            (first, last) = (first.min(from), last.max(to));
+            first = first.min(from);
+            last = last.max(to);
         }
+
         self.change_span(first, |spans| spans.insert(first, last));
         if self.last_by_first.len() > SPANS_MAX {
             self.merge_closest();
@@ -66,6 +69,7 @@ impl AddressSpans {
         let Some((&next, &last)) = self.last_by_first.range(first..).nth(1) else {
             return;
         };
+
         self.change_span(next, |spans| {
             spans.remove(&next);
         });
@@ -85,6 +89,7 @@ impl AddressSpans {
                 spans.gap_after(first),
             ]
         };
+
         for gap in gaps(self).into_iter().flatten() {
             self.by_gap.remove(&gap);
         }

@@ -115,7 +115,7 @@ impl Cluster {
 
     /// Whether promises of the old cluster may still be valid.
     pub(crate) fn old_promises_may_hold(&self) -> bool {
-        self.time < self.old_promises_until && !is_off(Mechanism::WaitAfterRestore)
+        self.time < self.old_promises_until && waits_after_restore()
     }
 
     /// When the old cluster's promises for these addresses have run out.
@@ -136,12 +136,16 @@ impl Cluster {
     /// The time before which a lease must not expire or be freed, because the old cluster's sessions may have
     /// extended it. Does not apply to leases created after the restore.
     pub(crate) fn held_for_old_promises(&self, lease: &Lease) -> ClusterTime {
-        let is_new = lease.created > LogIndex(0) && self.format >= FORMAT_LEASES_FOLLOW;
-        if is_new || is_off(Mechanism::WaitAfterRestore) {
+        if self.is_created_since_restore(lease) || !waits_after_restore() {
             ClusterTime::ZERO
         } else {
             self.old_promises_end((lease.prefix.bits(), lease.prefix.last_bits()))
         }
+    }
+
+    /// A restore resets `created` to 0 in the leases that it loads. Older formats treat all leases as restored.
+    fn is_created_since_restore(&self, lease: &Lease) -> bool {
+        lease.created > LogIndex(0) && self.format >= FORMAT_LEASES_FOLLOW
     }
 
     /// Whether a frontend is listed in a relationship or under `[auto]`, or there is no configuration yet.
@@ -149,18 +153,17 @@ impl Cluster {
         let Some(network) = &self.network else {
             return true;
         };
-        let is_in_auto = || {
-            let auto = self
-                .written
-                .as_ref()
-                .and_then(|written| written.auto.as_ref());
-            auto.is_some_and(|auto| auto.frontends.iter().any(|name| name == frontend.as_str()))
-        };
-        network
-            .relationships
-            .iter()
-            .any(|r| r.has_partner(frontend))
-            || is_in_auto()
+
+        let mut relationships = network.relationships.iter();
+        relationships.any(|r| r.has_partner(frontend)) || self.is_in_auto(frontend)
+    }
+
+    fn is_in_auto(&self, frontend: &FrontendId) -> bool {
+        let auto = self
+            .written
+            .as_ref()
+            .and_then(|written| written.auto.as_ref());
+        auto.is_some_and(|auto| auto.frontends.iter().any(|name| name == frontend.as_str()))
     }
 
     /// Whether a terminated session of the old cluster may have leased an address in `first..=last`.
@@ -184,4 +187,9 @@ impl Cluster {
         self.next_id += 1;
         self.next_id
     }
+}
+
+/// Always true, unless a test has disabled this safeguard.
+fn waits_after_restore() -> bool {
+    !is_off(Mechanism::WaitAfterRestore)
 }

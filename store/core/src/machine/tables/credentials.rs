@@ -59,25 +59,22 @@ impl Credentials {
                 .as_ref()
                 .is_some_and(|info| now < info.expires_unix_secs)
         });
-        if !token.parent.is_empty() {
+
+        let is_session = |row: &TokenRow| !row.parent.is_empty();
+        if is_session(token) {
             // The parent may have been revoked since the session was proposed.
             self.position(&token.parent)?;
             self.make_room(SESSIONS_PER_TOKEN, |row| row.parent == token.parent);
-            self.make_room(SESSIONS_MAX, |row| !row.parent.is_empty());
-        } else if self
-            .0
-            .tokens
-            .iter()
-            .filter(|row| row.parent.is_empty())
-            .count()
-            >= TOKENS_MAX
-        {
+            self.make_room(SESSIONS_MAX, is_session);
+        } else if self.0.tokens.iter().filter(|row| !is_session(row)).count() >= TOKENS_MAX {
             return Err(Refusal::TooManyTokens);
         }
+
         self.0.tokens.push(token.clone());
         Ok(())
     }
 
+    /// Removes the oldest of the rows that `counts` selects, if there are at least `limit`.
     fn make_room(&mut self, limit: usize, counts: impl Fn(&TokenRow) -> bool) {
         if self.0.tokens.iter().filter(|row| counts(row)).count() >= limit
             && let Some(oldest) = self.0.tokens.iter().position(counts)
@@ -102,6 +99,7 @@ impl Credentials {
             .holders
             .iter()
             .find(|old| old.token_hash == new.token_hash && old.key_hash == new.key_hash);
+
         if now >= token.expires_unix_secs {
             Err(Refusal::Expired)
         } else if token.role != new.role {
@@ -120,14 +118,18 @@ impl Credentials {
         if is_bound && *bound_name != new.name {
             return Err(Refusal::WrongName(bound_name.clone()));
         }
+
         if earlier.is_some() {
             // A retry may correct the address.
             self.update(new, |old| old.address.clone_from(&new.address));
             return Ok(());
         }
+
+        // Only a token that was created for this name may replace its holder.
         if !is_bound && self.holder(&new.role, &new.name).is_some() {
             return Err(Refusal::NameTaken(new.name.clone()));
         }
+
         self.put(new, now, is_bound)?;
         for row in &mut self.0.tokens {
             if row.hash == new.token_hash
@@ -147,18 +149,21 @@ impl Credentials {
         }
     }
 
+    /// Adds or replaces a holder. With `revokes_earlier`, what was issued under its name before is revoked.
     fn put(&mut self, new: &HolderRow, now: i64, revokes_earlier: bool) -> Result<(), Refusal> {
         // Later than every origin of this name, even if the previous leader's clock was ahead.
         let since = self
             .holder(&new.role, &new.name)
             .map_or(now, |old| now.max(old.since_unix_secs))
             .saturating_add(1);
+
         self.0
             .holders
             .retain(|old| old.role != new.role || old.name != new.name);
         if self.0.holders.len() >= HOLDERS_MAX {
             return Err(Refusal::TooManyHolders);
         }
+
         let revoked_before_unix_secs = if revokes_earlier { since } else { 0 };
         self.0.holders.push(HolderRow {
             since_unix_secs: since,

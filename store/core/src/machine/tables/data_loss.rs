@@ -113,6 +113,7 @@ impl DataLossTable {
     }
 
     pub(crate) fn add(&mut self, record: DataLoss) {
+        // After a rollback, any record may be outdated.
         if record.is_rollback {
             self.held.add(0, u128::MAX);
         }
@@ -154,6 +155,7 @@ impl DataLossTable {
             dismissed,
             ..Self::default()
         };
+
         for record in &row.records {
             table.add(record.try_into()?);
         }

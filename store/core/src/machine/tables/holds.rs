@@ -85,7 +85,8 @@ impl Holds {
 
     /// When the last of the holds in `span` that `counts` selects ends. `NEVER` if some address has no hold.
     pub(crate) fn until(&self, span: Span, counts: impl Fn(Hold) -> bool) -> ClusterTime {
-        let (mut until, mut next) = (ClusterTime::ZERO, span.0);
+        let mut until = ClusterTime::ZERO;
+        let mut next = span.0;
         for ((first, last), hold) in self.at(span) {
             if first > next {
                 break;
@@ -107,6 +108,8 @@ impl Holds {
             if old.merged(hold) == old {
                 continue;
             }
+
+            // Split the old span, so that its addresses outside `span` keep their hold.
             if first < span.0 {
                 self.set((first, span.0 - 1), old);
             }
@@ -115,6 +118,7 @@ impl Holds {
                 self.set((span.1 + 1, last), old);
             }
         }
+
         self.fill(span, hold);
     }
 
@@ -155,6 +159,7 @@ impl Holds {
             hold.until = hold.until.max(self.floor).min(overall);
             !hold.is_opened && now < hold.until
         });
+
         self.floor = self.floor.min(overall);
         self.is_inherited = now < overall;
         self.is_changed = true;
@@ -174,6 +179,10 @@ impl Holds {
     }
 
     pub(crate) fn to_row(&self) -> Option<v1::HoldsRow> {
+        if self.floor == ClusterTime::NEVER && self.spans.is_empty() && !self.is_inherited {
+            return None;
+        }
+
         let holds = self.spans.iter().map(|(first, (last, hold))| v1::HoldRow {
             span: Some((*first, *last).into()),
             until_ms: hold.until.as_millis(),
@@ -181,13 +190,11 @@ impl Holds {
             prefixes: hold.has_prefixes,
             opened: hold.is_opened,
         });
-        (self.floor < ClusterTime::NEVER || !self.spans.is_empty() || self.is_inherited).then(
-            || v1::HoldsRow {
-                floor_ms: self.floor.as_millis(),
-                holds: holds.collect(),
-                inherited: self.is_inherited,
-            },
-        )
+        Some(v1::HoldsRow {
+            floor_ms: self.floor.as_millis(),
+            holds: holds.collect(),
+            inherited: self.is_inherited,
+        })
     }
 
     pub(crate) fn from_row(row: &v1::HoldsRow) -> Result<Self, ConvertError> {
@@ -204,6 +211,7 @@ impl Holds {
             };
             spans.insert(first, (last, hold));
         }
+
         let floor = ClusterTime::from_millis(row.floor_ms);
         Ok(Self {
             spans,

@@ -32,19 +32,12 @@ pub struct Hook {
 
 impl Hook {
     pub(crate) fn to_row(&self) -> v1::HookRow {
-        let Self {
-            last_number,
-            delivered,
-            dropped,
-            ..
-        } = *self;
-        let (settings, dropped_at_ms) = (Some(self.settings.clone()), self.dropped_at.as_millis());
         v1::HookRow {
-            settings,
-            last_number,
-            delivered,
-            dropped,
-            dropped_at_ms,
+            settings: Some(self.settings.clone()),
+            last_number: self.last_number,
+            delivered: self.delivered,
+            dropped: self.dropped,
+            dropped_at_ms: self.dropped_at.as_millis(),
         }
     }
 
@@ -81,7 +74,7 @@ pub struct HookTable {
     pub(crate) events: Records<(u64, u64), Box<[u8]>>,
     /// The leases that have been reported to accounting hooks, by hook ID.
     pub(crate) sessions: Records<(u64, Prefix), v1::AccountingSession>,
-    /// The sessions of looked-up clients, each after the name with which its client logged in.
+    /// The sessions of looked-up clients, by the name with which the client logged in, hook ID and lease.
     by_login: BTreeSet<(Box<[u8]>, u64, Prefix)>,
 }
 
@@ -174,6 +167,7 @@ impl HookTable {
     pub(crate) fn put(&mut self, settings: &v1::HookSettings) -> Outcome {
         let unused = self.by_id.last_key_value().map_or(1, |(id, _)| id + 1);
         let id = self.named(&settings.name).map_or(unused, |(id, _)| id);
+
         let old = self.by_id.remove(&id).unwrap_or_default();
         self.by_id.insert(
             id,
@@ -182,6 +176,7 @@ impl HookTable {
                 ..old
             },
         );
+
         if !settings.accounting {
             self.end_sessions(id);
         }
@@ -203,6 +198,7 @@ impl HookTable {
         let Some((id, _)) = self.named(name) else {
             return Outcome::HookRemoved(None);
         };
+
         while let Some(number) = self.oldest(id) {
             self.events.remove(&(id, number));
         }
@@ -215,9 +211,11 @@ impl HookTable {
         let Some(hook) = self.by_id.get_mut(&id) else {
             return;
         };
+
         hook.last_number += 1;
         hook.count_queued(row);
         self.events.insert((id, hook.last_number), row.into());
+
         while self
             .by_id
             .get(&id)
@@ -243,7 +241,8 @@ impl HookTable {
 
     fn drop_event(&mut self, id: u64, number: u64, now: ClusterTime) {
         if let Some(hook) = self.dequeue(id, number) {
-            (hook.dropped, hook.dropped_at) = (hook.dropped + 1, now);
+            hook.dropped += 1;
+            hook.dropped_at = now;
         }
     }
 
@@ -256,28 +255,15 @@ impl HookTable {
     }
 
     pub(crate) fn load(&mut self, id: u64, row: v1::HookRow) {
-        let v1::HookRow {
-            settings,
-            last_number,
-            delivered,
-            dropped,
-            dropped_at_ms,
-        } = row;
-        let (settings, dropped_at) = (
-            settings.unwrap_or_default(),
-            ClusterTime::from_millis(dropped_at_ms),
-        );
-        self.by_id.load(
-            id,
-            Hook {
-                settings,
-                last_number,
-                delivered,
-                dropped,
-                dropped_at,
-                ..Hook::default()
-            },
-        );
+        let hook = Hook {
+            settings: row.settings.unwrap_or_default(),
+            last_number: row.last_number,
+            delivered: row.delivered,
+            dropped: row.dropped,
+            dropped_at: ClusterTime::from_millis(row.dropped_at_ms),
+            ..Hook::default()
+        };
+        self.by_id.load(id, hook);
     }
 
     /// The hook must have been loaded first.

@@ -4,30 +4,38 @@ use crate::machine::error::IndexError;
 use leasehold_model::host::{Host, HostIndex, HostKey, HostName};
 use leasehold_model::lookup::{AnswerKeys, login_of};
 use leasehold_proto::sorted_table::{Keyed, SortedTable};
+use std::borrow::Borrow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::Arc;
 
 /// A host and the number of its row.
 #[derive(Debug)]
-struct ByNumber(u64, Arc<Host>);
+struct ByNumber {
+    number: u64,
+    host: Arc<Host>,
+}
 
 impl Keyed for ByNumber {
     type Key = u64;
 
     fn key(&self) -> &u64 {
-        &self.0
+        &self.number
     }
 }
 
+/// The same, ordered by the host's name.
 #[derive(Debug)]
-struct ByName(u64, Arc<Host>);
+struct ByName {
+    number: u64,
+    host: Arc<Host>,
+}
 
 impl Keyed for ByName {
     type Key = HostName;
 
     fn key(&self) -> &HostName {
-        &self.1.name
+        &self.host.name
     }
 }
 
@@ -47,9 +55,9 @@ pub(crate) struct HostTable {
     shapes: BTreeSet<u8>,
     /// Without answers to lookups.
     with_suffixes: BTreeSet<HostName>,
-    /// The keys of answers, each after its alias.
+    /// The alias and the key of each answer that has an alias. `None` is used only as the start of a search.
     aliases: BTreeSet<(Box<[u8]>, Option<HostKey>)>,
-    /// The row numbers of answers, each after the name with which its client logs in to RADIUS.
+    /// The name with which an answer's client logs in to RADIUS, and the answer's row number.
     logins: BTreeSet<(Box<[u8]>, u64)>,
     answers_by_link: BTreeMap<Box<str>, usize>,
     /// How many answers restrict their client to each pool.
@@ -67,18 +75,18 @@ impl HostTable {
 
     /// The host in a row.
     pub(crate) fn get(&self, number: u64) -> Option<&Arc<Host>> {
-        Some(&self.records.get(&number)?.1)
+        Some(&self.records.get(&number)?.host)
     }
 
     /// The hosts and their row numbers, from this row on.
     pub(crate) fn rows_from(&self, number: u64) -> impl Iterator<Item = (u64, &Arc<Host>)> {
         self.records
             .iter_from(Bound::Included(&number))
-            .map(|ByNumber(number, host)| (*number, host))
+            .map(|record| (record.number, &record.host))
     }
 
     pub(crate) fn values(&self) -> impl Iterator<Item = &Arc<Host>> {
-        self.records.iter().map(|record| &record.1)
+        self.records.iter().map(|record| &record.host)
     }
 
     pub(crate) fn shapes(&self) -> Vec<u8> {
@@ -97,7 +105,7 @@ impl HostTable {
     }
 
     pub(crate) fn named(&self, name: &str) -> Option<&Arc<Host>> {
-        Some(&self.by_name.get(name)?.1)
+        Some(&self.by_name.get(name)?.host)
     }
 
     pub(crate) fn with_key(&self, key: &HostKey) -> Option<&Arc<Host>> {
@@ -151,16 +159,19 @@ impl HostTable {
 
     /// Adds a host. Its name and key must be unique.
     pub(crate) fn add(&mut self, host: Arc<Host>) {
-        let number = self.records.iter().next_back().map_or(0, |last| last.0 + 1);
+        let last = self.records.iter().next_back();
+        let number = last.map_or(0, |last| last.number + 1);
+
         self.index(number, &host);
-        self.records.append(ByNumber(number, host));
+        self.records.append(ByNumber { number, host });
         self.changed.insert(number);
     }
 
     pub(crate) fn remove(&mut self, name: &str) -> Option<Arc<Host>> {
-        let ByName(number, host) = self.by_name.remove(name)?;
+        let ByName { number, host } = self.by_name.remove(name)?;
         self.records.remove(&number);
         self.changed.insert(number);
+
         if let Some(hostname) = host.hostname() {
             self.by_hostname.remove(&(hostname.as_str().into(), number));
             self.released_hostnames.insert(hostname);
@@ -172,18 +183,13 @@ impl HostTable {
         if let Some(answer) = host.answer() {
             self.aliases
                 .remove(&(answer.alias[..].into(), Some(host.key.clone())));
-            match self.answers_by_link.get_mut(host.key.link()) {
-                Some(count) if *count > 1 => *count -= 1,
-                _ => drop(self.answers_by_link.remove(host.key.link())),
-            }
+            decrement(&mut self.answers_by_link, host.key.link());
             for pool in &answer.pools {
-                match self.answers_by_pool.get_mut(pool) {
-                    Some(count) if *count > 1 => *count -= 1,
-                    _ => drop(self.answers_by_pool.remove(pool)),
-                }
+                decrement(&mut self.answers_by_pool, pool);
             }
         }
         self.by_key.remove(&host.key);
+
         Some(host)
     }
 
@@ -192,44 +198,60 @@ impl HostTable {
         self.loading.push((number, Arc::new(host)));
     }
 
-    /// Builds an empty table's indexes by sorting, which is several times as fast as inserting each host.
+    /// Indexes the rows that were read, which makes their hosts visible.
     pub(crate) fn finish_loading(&mut self) {
         let hosts = std::mem::take(&mut self.loading);
         if self.records.is_empty() {
-            let (mut names, mut hostnames) = (Vec::with_capacity(hosts.len()), Vec::new());
-            self.by_key = HostIndex::with_capacity(hosts.len());
-            for (number, host) in &hosts {
-                names.push((first_bytes(&host.name), ByName(*number, Arc::clone(host))));
-                if let Some(hostname) = host.hostname() {
-                    hostnames.push((hostname.into_boxed_str(), *number));
-                }
-                self.index_key_and_suffixes(*number, host);
-            }
-            names.sort_unstable_by(|one, other| {
-                one.0
-                    .cmp(&other.0)
-                    .then_with(|| one.1.key().cmp(other.1.key()))
-            });
-            for (_, record) in names {
-                self.by_name.append(record);
-            }
-            hostnames.sort_by_cached_key(|(hostname, _)| first_bytes(hostname));
-            self.by_hostname = hostnames.into_iter().collect();
+            self.build_indexes(&hosts);
         } else {
             for (number, host) in &hosts {
                 self.index(*number, host);
             }
         }
+
         for (number, host) in hosts {
-            self.records.append(ByNumber(number, host));
+            self.records.append(ByNumber { number, host });
         }
+    }
+
+    /// Builds an empty table's indexes by sorting, which is several times as fast as inserting each host.
+    fn build_indexes(&mut self, hosts: &[(u64, Arc<Host>)]) {
+        let mut names = Vec::with_capacity(hosts.len());
+        let mut hostnames = Vec::new();
+        self.by_key = HostIndex::with_capacity(hosts.len());
+        for (number, host) in hosts {
+            let record = ByName {
+                number: *number,
+                host: Arc::clone(host),
+            };
+            names.push((first_bytes(&host.name), record));
+            if let Some(hostname) = host.hostname() {
+                hostnames.push((hostname.into_boxed_str(), *number));
+            }
+            self.index_key_and_suffixes(*number, host);
+        }
+
+        names.sort_unstable_by(|(one_start, one), (other_start, other)| {
+            one_start
+                .cmp(other_start)
+                .then_with(|| one.key().cmp(other.key()))
+        });
+        for (_, record) in names {
+            self.by_name.append(record);
+        }
+
+        hostnames.sort_by_cached_key(|(hostname, _)| first_bytes(hostname));
+        self.by_hostname = hostnames.into_iter().collect();
     }
 
     fn index(&mut self, number: u64, host: &Arc<Host>) {
         if let Some(hostname) = host.hostname() {
             self.by_hostname.insert((hostname.into(), number));
         }
-        self.by_name.insert(ByName(number, Arc::clone(host)));
+        self.by_name.insert(ByName {
+            number,
+            host: Arc::clone(host),
+        });
         self.index_key_and_suffixes(number, host);
     }
 
@@ -237,6 +259,7 @@ impl HostTable {
         if let Some(login) = login_of(host) {
             self.logins.insert((login.into(), number));
         }
+
         if let Some(answer) = host.answer() {
             *self
                 .answers_by_link
@@ -256,6 +279,7 @@ impl HostTable {
                 self.with_suffixes.insert(host.name.clone());
             }
         }
+
         self.by_key.insert(host, ());
     }
 
@@ -277,7 +301,15 @@ impl HostTable {
     pub(crate) fn after(&self, name: &str) -> impl Iterator<Item = &Arc<Host>> + use<'_> {
         self.by_name
             .iter_from(Bound::Excluded(name))
-            .map(|record| &record.1)
+            .map(|record| &record.host)
+    }
+}
+
+/// Lowers a count, and removes it when it reaches zero.
+fn decrement<K: Borrow<str> + Ord>(counts: &mut BTreeMap<K, usize>, key: &str) {
+    match counts.get_mut(key) {
+        Some(count) if *count > 1 => *count -= 1,
+        _ => drop(counts.remove(key)),
     }
 }
 

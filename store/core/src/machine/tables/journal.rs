@@ -21,15 +21,9 @@ pub const EVENTS_MAX: usize = 10_000;
 impl Journal {
     pub(crate) fn record(&mut self, events: &[EventRow], number_min: Option<u64>) -> Outcome {
         for event in events {
-            self.insert(
-                (self.last_number() + 1).max(number_min.unwrap_or(0)),
-                event.clone(),
-            );
-            if self.len() > EVENTS_MAX
-                && let Some(oldest) = self.keys().next().copied()
-            {
-                self.remove(&oldest);
-            }
+            let number = (self.last_number() + 1).max(number_min.unwrap_or(0));
+            self.insert(number, event.clone());
+            drop_oldest_above(self, EVENTS_MAX);
         }
         Outcome::Recorded
     }
@@ -47,15 +41,9 @@ pub(crate) const SAMPLES_MAX: usize = 288;
 
 impl Samples {
     pub(crate) fn record(&mut self, sample: &SampleRow) -> Outcome {
-        self.insert(
-            self.last_key_value().map_or(1, |(number, _)| number + 1),
-            sample.clone(),
-        );
-        if self.len() > SAMPLES_MAX
-            && let Some(oldest) = self.keys().next().copied()
-        {
-            self.remove(&oldest);
-        }
+        let number = self.last_key_value().map_or(1, |(number, _)| number + 1);
+        self.insert(number, sample.clone());
+        drop_oldest_above(self, SAMPLES_MAX);
         Outcome::Recorded
     }
 }
@@ -77,13 +65,19 @@ impl AuditLog {
                 .last_key_value()
                 .map_or(1, |(number, _)| number + 1)
                 .max(number_min.unwrap_or(0));
+
             self.insert(existing.unwrap_or(next), record.clone());
-            if self.len() > RECORDS_MAX
-                && let Some(oldest) = self.keys().next().copied()
-            {
-                self.remove(&oldest);
-            }
+            drop_oldest_above(self, RECORDS_MAX);
         }
         Outcome::Recorded
+    }
+}
+
+/// Removes the oldest record if there are more than `limit`.
+fn drop_oldest_above<V>(records: &mut Records<u64, V>, limit: usize) {
+    if records.len() > limit
+        && let Some(oldest) = records.keys().next().copied()
+    {
+        records.remove(&oldest);
     }
 }

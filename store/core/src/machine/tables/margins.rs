@@ -35,42 +35,28 @@ impl Margins {
     }
 
     pub(crate) fn to_row(&self) -> (Option<v1::Timing>, Option<v1::TimingLowering>) {
-        let largest = |Timing {
-                           drift_ppm,
-                           packet_delay_ms,
-                           send_ms,
-                       }| v1::Timing {
-            rho_ppm: drift_ppm,
-            flight_ms: packet_delay_ms,
-            send_ms,
-        };
-        let decrease = |PendingDecrease { unacked, until }| v1::TimingLowering {
-            unread_index: unacked.map(|index| index.0),
-            until_ms: until.as_millis(),
-        };
-        (self.largest.map(largest), self.decrease.map(decrease))
+        let largest = self.largest.map(|timing| v1::Timing {
+            rho_ppm: timing.drift_ppm,
+            flight_ms: timing.packet_delay_ms,
+            send_ms: timing.send_ms,
+        });
+        let decrease = self.decrease.map(|decrease| v1::TimingLowering {
+            unread_index: decrease.unacked.map(|index| index.0),
+            until_ms: decrease.until.as_millis(),
+        });
+        (largest, decrease)
     }
 
     pub(crate) fn from_row(row: &v1::ClusterRow) -> Self {
-        let largest = |v1::Timing {
-                           rho_ppm: drift_ppm,
-                           flight_ms: packet_delay_ms,
-                           send_ms,
-                       }| Timing {
-            drift_ppm,
-            packet_delay_ms,
-            send_ms,
-        };
-        let decrease = |v1::TimingLowering {
-                            unread_index,
-                            until_ms,
-                        }| PendingDecrease {
-            unacked: unread_index.map(LogIndex),
-            until: ClusterTime::from_millis(until_ms),
-        };
-        Self {
-            largest: row.timing_max.map(largest),
-            decrease: row.timing_lowering.map(decrease),
-        }
+        let largest = row.timing_max.map(|raw| Timing {
+            drift_ppm: raw.rho_ppm,
+            packet_delay_ms: raw.flight_ms,
+            send_ms: raw.send_ms,
+        });
+        let decrease = row.timing_lowering.map(|raw| PendingDecrease {
+            unacked: raw.unread_index.map(LogIndex),
+            until: ClusterTime::from_millis(raw.until_ms),
+        });
+        Self { largest, decrease }
     }
 }

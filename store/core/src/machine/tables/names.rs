@@ -55,6 +55,7 @@ pub(crate) fn ready_updates(row: &NameRow) -> impl Iterator<Item = (&ZoneUpdate,
         .reverse
         .as_ref()
         .filter(|update| has_name || !update.old_fqdn.is_empty());
+
     let both = [(row.forward.as_ref(), false), (reverse, true)];
     both.into_iter()
         .filter_map(|(update, is_reverse)| Some((update?, is_reverse)))
@@ -73,6 +74,7 @@ impl NameTable {
         }
     }
 
+    /// Adds a row to the queues, counts and index by name, or removes it from them if `added` is false.
     fn index(&mut self, address: u128, row: &NameRow, added: bool) {
         for (update, _) in ready_updates(row) {
             let queues = if update.state() == UpdateState::Refused {
@@ -87,6 +89,7 @@ impl NameTable {
                 queues.remove(&update.zone);
             }
         }
+
         let count = match row.state() {
             UpdateState::Done => &mut self.counts.done,
             UpdateState::Taken => &mut self.counts.taken,

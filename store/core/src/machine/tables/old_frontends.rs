@@ -184,6 +184,7 @@ impl OldFrontend {
             Some(sender) => Progress::Receiving(sender),
             None => Progress::NotStarted,
         };
+
         Self {
             awaited: Epoch(row.newest).known(),
             handed_over: Epoch(row.handed_over).known(),
@@ -233,6 +234,7 @@ impl OldFrontends {
         if self.closed.intersects(prefix.bits(), prefix.last_bits()) {
             return AsOf::Nothing;
         }
+
         let states = self
             .by_name
             .values()
@@ -248,6 +250,7 @@ impl OldFrontends {
             first: first.to_be_bytes().to_vec(),
             last: last.to_be_bytes().to_vec(),
         });
+
         let row = v1::HandoverRow {
             format_version,
             network_version: self.network_version,
@@ -257,6 +260,7 @@ impl OldFrontends {
             succession: Some(self.succession.to_row())
                 .filter(|row| *row != v1::Succession::default()),
         };
+
         (!row.frontends.is_empty() || !row.closed.is_empty() || row.succession.is_some())
             .then_some(row)
     }
@@ -271,6 +275,7 @@ impl OldFrontends {
             },
             ..Self::default()
         };
+
         for raw in &row.frontends {
             state
                 .by_name
@@ -281,6 +286,7 @@ impl OldFrontends {
                 .closed
                 .load(address(&span.first, "first")?, address(&span.last, "last")?);
         }
+
         state.succession = row
             .succession
             .as_ref()
@@ -298,6 +304,7 @@ impl Succession {
             newest: epoch.0,
             ..Default::default()
         };
+
         v1::Succession {
             predecessors: self.predecessors.iter().map(|id| id.0).collect(),
             witnesses: self.witnesses.iter().map(witness).collect(),
@@ -329,6 +336,7 @@ impl Succession {
             let (first, last) = Span::try_from(span)?;
             unrecorded.load(first, last);
         }
+
         Ok(Self {
             predecessors: row.predecessors.iter().copied().map(ClusterId).collect(),
             witnesses: row

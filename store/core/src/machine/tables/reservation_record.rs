@@ -107,7 +107,7 @@ impl ReservationRecord {
 
     /// Closes the reservation to all clients and starts waiting for outstanding promises.
     pub(crate) fn stop(&mut self, cluster: &Cluster) -> &mut Wait {
-        let is_by_line = cluster.format >= FORMAT_SUBSCRIBERS && self.is_leased_by_line();
+        let is_by_line = keeps_lines_apart(cluster) && self.is_leased_by_line();
         self.stop_at(cluster.applied, cluster.time, is_by_line)
     }
 
@@ -120,6 +120,8 @@ impl ReservationRecord {
         self.allow(Access::Nobody, at);
         self.contender = None;
         let before = std::mem::replace(&mut self.shared.since, at);
+
+        // If an earlier wait is still running, the new one must cover its leases too.
         let wait = self.wait.get_or_insert_default();
         let link = Some(self.link)
             .filter(|link| wait.former.is_none_or(|former| former.link == Some(*link)));
@@ -131,6 +133,7 @@ impl ReservationRecord {
             link,
             is_overridden: false,
         });
+
         wait.claimed_by = None;
         wait.next_line = None;
         wait
@@ -138,10 +141,11 @@ impl ReservationRecord {
 
     /// Follows a change of `identify_by`. The current client keeps the reservation.
     pub(crate) fn set_by_line(&mut self, is_by_line: bool, at: LogIndex) {
-        if std::mem::replace(&mut self.is_by_line, is_by_line) == is_by_line || self.wait.is_some()
-        {
+        let was_by_line = std::mem::replace(&mut self.is_by_line, is_by_line);
+        if was_by_line == is_by_line || self.wait.is_some() {
             return;
         }
+
         self.contender = None;
         self.shared.holder = None;
         match &self.shared.lease {
@@ -180,58 +184,24 @@ impl ReservationRecord {
     }
 
     pub(crate) fn to_row(&self) -> v1::ReservationRow {
-        let wait = |wait: &Wait| v1::ReservationWait {
-            taken_from_pools: wait.taken_from_pools.map(|index| index.0),
-            stopped_at_ms: wait.former.map(|former| former.stopped_at.as_millis()),
-            former_since: wait.former.map_or(0, |former| former.since.0),
-            former_link: wait
-                .former
-                .and_then(|former| former.link)
-                .map(|link| link.0),
-            former_by_line: wait.former.is_some_and(|former| former.is_by_line),
-            next_line: wait.next_line.as_deref().map(Into::into),
-            overridden: wait.former.is_some_and(|former| former.is_overridden),
-            claimed_by: wait
-                .claimed_by
-                .as_ref()
-                .map(|duid| duid.as_bytes().to_vec()),
-        };
         v1::ReservationRow {
             reservation: self.shared.encode_to_vec().into(),
             link: self.link.0,
             by_line: self.is_by_line,
             given_since: self.assigned_since.map(|index| index.0),
-            wait: self.wait.as_deref().map(wait),
+            wait: self.wait.as_deref().map(Wait::to_row),
             contender: self.contender.as_ref().map(|duid| duid.as_bytes().to_vec()),
         }
     }
 
     pub(crate) fn from_row(row: &v1::ReservationRow) -> Result<Self, ConvertError> {
-        let wait = |wait: &v1::ReservationWait| -> Result<_, ConvertError> {
-            Ok(Box::new(Wait {
-                taken_from_pools: wait.taken_from_pools.map(LogIndex),
-                former: wait.stopped_at_ms.map(|ms| FormerLeases {
-                    since: LogIndex(wait.former_since),
-                    stopped_at: ClusterTime::from_millis(ms),
-                    link: wait.former_link.map(LinkId),
-                    is_overridden: wait.overridden,
-                    is_by_line: wait.former_by_line,
-                }),
-                next_line: wait
-                    .next_line
-                    .as_ref()
-                    .map(Holder::try_from)
-                    .transpose()?
-                    .map(Arc::new),
-                claimed_by: wait.claimed_by.as_deref().map(Duid::new).transpose()?,
-            }))
-        };
+        let wait = row.wait.as_ref().map(Wait::from_row);
         Ok(Self {
             shared: Reservation::decode(&row.reservation)?,
             link: LinkId(row.link),
             is_by_line: row.by_line,
             assigned_since: row.given_since.map(LogIndex),
-            wait: row.wait.as_ref().map(wait).transpose()?,
+            wait: wait.transpose()?.map(Box::new),
             contender: row
                 .contender
                 .as_deref()
@@ -240,4 +210,46 @@ impl ReservationRecord {
                 .map(Box::new),
         })
     }
+}
+
+impl Wait {
+    fn to_row(&self) -> v1::ReservationWait {
+        let former = self.former;
+        v1::ReservationWait {
+            taken_from_pools: self.taken_from_pools.map(|index| index.0),
+            stopped_at_ms: former.map(|former| former.stopped_at.as_millis()),
+            former_since: former.map_or(0, |former| former.since.0),
+            former_link: former.and_then(|former| former.link).map(|link| link.0),
+            former_by_line: former.is_some_and(|former| former.is_by_line),
+            next_line: self.next_line.as_deref().map(Into::into),
+            overridden: former.is_some_and(|former| former.is_overridden),
+            claimed_by: self
+                .claimed_by
+                .as_ref()
+                .map(|duid| duid.as_bytes().to_vec()),
+        }
+    }
+
+    fn from_row(row: &v1::ReservationWait) -> Result<Self, ConvertError> {
+        let former = row.stopped_at_ms.map(|ms| FormerLeases {
+            since: LogIndex(row.former_since),
+            stopped_at: ClusterTime::from_millis(ms),
+            link: row.former_link.map(LinkId),
+            is_overridden: row.overridden,
+            is_by_line: row.former_by_line,
+        });
+        let next_line = row.next_line.as_ref().map(Holder::try_from).transpose()?;
+
+        Ok(Self {
+            taken_from_pools: row.taken_from_pools.map(LogIndex),
+            former,
+            next_line: next_line.map(Arc::new),
+            claimed_by: row.claimed_by.as_deref().map(Duid::new).transpose()?,
+        })
+    }
+}
+
+/// Whether a reservation belongs to one line at a time.
+fn keeps_lines_apart(cluster: &Cluster) -> bool {
+    cluster.format >= FORMAT_SUBSCRIBERS
 }

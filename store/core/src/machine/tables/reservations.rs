@@ -63,13 +63,11 @@ impl ReservationTable {
 
     /// Stores a record without notifying sessions.
     pub(crate) fn put_silently(&mut self, record: ReservationRecord) {
-        self.bounds_max = Some(
-            record
-                .shared
-                .bounds
-                .at_least(self.bounds_max.unwrap_or(FixedBounds::ZERO)),
-        );
-        let (new, is_waiting) = (record.shared.clone(), record.is_waiting());
+        let bounds_max = self.bounds_max.unwrap_or(FixedBounds::ZERO);
+        self.bounds_max = Some(record.shared.bounds.at_least(bounds_max));
+
+        let new = record.shared.clone();
+        let is_waiting = record.is_waiting();
         self.changed.insert(new.prefix);
         match self.records.append(record) {
             Some(old) => self.unindex(&old),
@@ -103,11 +101,13 @@ impl ReservationTable {
             ref lease,
             ..
         } = old.shared;
+
         self.waiting.remove(&prefix);
         self.unconfirmed.remove(&(confirmation, prefix));
         if let Some(lease) = lease {
             self.by_expiry.remove(&(lease.valid_until, prefix));
         }
+
         self.previous.push((prefix, lease.clone()));
     }
 
@@ -206,6 +206,7 @@ impl ReservationTable {
             }
             self.requested_at = ClusterTime::NEVER;
         }
+
         Some(
             self.waiting
                 .range(above(self.cursor))
@@ -216,6 +217,7 @@ impl ReservationTable {
     }
 
     pub(crate) fn finish_scan(&mut self, scanned: &[Prefix], now: ClusterTime) {
+        // The round continues in the next entry only if this step was full.
         self.cursor = scanned.get(STEP_MAX - 1).copied();
         self.next_round =
             now + PAUSE_PER_RESERVATION * u32::try_from(self.waiting.len()).unwrap_or(u32::MAX);
@@ -228,9 +230,12 @@ impl ReservationTable {
 
     /// When scanning next needs a log entry.
     pub(crate) fn next_due(&self, now: ClusterTime) -> Option<ClusterTime> {
-        let next = Some(self.requested_at.max(self.next_round))
-            .filter(|at| *at < ClusterTime::NEVER && !self.waiting.is_empty());
-        self.cursor.map(|_| now).or(next)
+        if self.cursor.is_some() {
+            return Some(now);
+        }
+
+        let next = self.requested_at.max(self.next_round);
+        (next < ClusterTime::NEVER && !self.waiting.is_empty()).then_some(next)
     }
 
     /// The reservation state in the cluster row, or `None` if there has never been a reservation.
@@ -263,6 +268,7 @@ impl ReservationTable {
         } else {
             self.lengths.add(record.shared.prefix);
         }
+
         self.index(&record.shared, record.is_waiting());
         self.records.append(record);
         Ok(())
@@ -273,6 +279,7 @@ impl ReservationTable {
         let Some(mut record) = self.records.get(&prefix).cloned() else {
             return;
         };
+
         record.assigned_since = record.assigned_since.map(|_| applied);
         if let Some(wait) = &mut record.wait {
             wait.taken_from_pools = wait.taken_from_pools.map(|_| applied);
@@ -283,6 +290,7 @@ impl ReservationTable {
             // A client may have claimed it after the export.
             record.stop_at(applied, ClusterTime::ZERO, false);
         }
+
         let shared = &mut record.shared;
         if let Some(lease) = shared.lease.as_mut().map(Arc::make_mut) {
             lease.created = if lease.created < shared.since {
@@ -290,9 +298,11 @@ impl ReservationTable {
             } else {
                 applied
             };
-            (lease.epoch, lease.version, lease.others_version) =
-                (Epoch::NONE, applied, LogIndex(0));
+            lease.epoch = Epoch::NONE;
+            lease.version = applied;
+            lease.others_version = LogIndex(0);
         }
+
         shared.since = applied;
         self.network_index = applied;
         self.put_silently(record);
@@ -304,6 +314,7 @@ impl ReservationTable {
         for record in self.iter() {
             lengths.add(record.shared.prefix);
         }
+
         let waiting = self
             .iter()
             .filter(|record| record.is_waiting())
@@ -312,6 +323,7 @@ impl ReservationTable {
             self.bounds_max
                 .is_some_and(|max| max.at_least(bounds) == max)
         };
+
         let consistent = lengths == self.lengths
             && waiting.eq(&self.waiting)
             && self.iter().all(|r| is_covered(r.shared.bounds));

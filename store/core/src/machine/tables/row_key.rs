@@ -43,92 +43,80 @@ impl RowKey {
     }
 
     pub(crate) fn write(self, key: &mut Vec<u8>) {
+        key.push(self.family());
+
         match self {
-            Self::Cluster => key.push(1),
-            Self::Network => key.push(2),
-            Self::Relationship(id) => {
-                key.push(3);
-                key.extend(id.0.to_be_bytes());
-            }
-            Self::Pool(id) => {
-                key.push(4);
-                key.extend(id.0.to_be_bytes());
-            }
-            Self::Session(epoch) => {
-                key.push(5);
-                key.extend(epoch.0.to_be_bytes());
-            }
+            Self::Cluster
+            | Self::Network
+            | Self::Draining
+            | Self::Written
+            | Self::Handover
+            | Self::Holds
+            | Self::DataLoss
+            | Self::Credentials => {}
+            Self::Relationship(id) => key.extend(id.0.to_be_bytes()),
+            Self::Pool(id) => key.extend(id.0.to_be_bytes()),
+            Self::Session(epoch) => key.extend(epoch.0.to_be_bytes()),
             Self::Range(range) => {
-                key.push(6);
                 key.extend(range.pool.0.to_be_bytes());
                 key.extend(range.index.to_be_bytes());
             }
             Self::Lease(prefix) | Self::Reservation(prefix) | Self::Quarantine(prefix) => {
-                key.push(match self {
-                    Self::Lease(_) => 7,
-                    Self::Reservation(_) => 15,
-                    _ => 20,
-                });
                 key.extend(prefix.bits().to_be_bytes());
                 key.push(prefix.len_bits());
             }
-            Self::Draining => key.push(8),
-            Self::Conflict(number) => {
-                key.push(9);
-                key.extend(number.to_be_bytes());
+            Self::Registration(address) | Self::GrantedBefore(address) | Self::Name(address) => {
+                key.extend(address.to_be_bytes());
             }
-            Self::Written => key.push(10),
-            Self::Handover => key.push(16),
-            Self::Holds => key.push(39),
-            Self::DataLoss => key.push(40),
-            Self::Credentials => key.push(41),
-            Self::Hook(id) => {
-                key.push(42);
-                key.extend(id.to_be_bytes());
-            }
+            Self::Conflict(number)
+            | Self::Version(number)
+            | Self::Host(number)
+            | Self::Event(number)
+            | Self::Audit(number)
+            | Self::Hook(number)
+            | Self::Sample(number) => key.extend(number.to_be_bytes()),
             Self::HookEvent((id, number)) => {
-                key.push(43);
                 key.extend(id.to_be_bytes());
                 key.extend(number.to_be_bytes());
             }
             Self::AccountingSession((id, prefix)) => {
-                key.push(44);
                 key.extend(id.to_be_bytes());
                 key.extend(prefix.bits().to_be_bytes());
                 key.push(prefix.len_bits());
             }
-            Self::Registration(address) | Self::Name(address) => {
-                key.push(if matches!(self, Self::Name(_)) {
-                    18
-                } else {
-                    11
-                });
-                key.extend(address.to_be_bytes());
-            }
-            Self::GrantedBefore(first) => {
-                key.push(12);
-                key.extend(first.to_be_bytes());
-            }
-            Self::Version(number) => {
-                key.push(13);
-                key.extend(number.to_be_bytes());
-            }
-            Self::Event(number) | Self::Audit(number) => {
-                key.push(if matches!(self, Self::Event(_)) {
-                    17
-                } else {
-                    19
-                });
-                key.extend(number.to_be_bytes());
-            }
-            Self::Sample(number) => {
-                key.push(45);
-                key.extend(number.to_be_bytes());
-            }
-            Self::Host(number) => {
-                key.push(14);
-                key.extend(number.to_be_bytes());
-            }
+        }
+    }
+
+    /// The first byte of the key.
+    fn family(self) -> u8 {
+        match self {
+            Self::Cluster => 1,
+            Self::Network => 2,
+            Self::Relationship(_) => 3,
+            Self::Pool(_) => 4,
+            Self::Session(_) => 5,
+            Self::Range(_) => 6,
+            Self::Lease(_) => 7,
+            Self::Draining => 8,
+            Self::Conflict(_) => 9,
+            Self::Written => 10,
+            Self::Registration(_) => 11,
+            Self::GrantedBefore(_) => 12,
+            Self::Version(_) => 13,
+            Self::Host(_) => 14,
+            Self::Reservation(_) => 15,
+            Self::Handover => 16,
+            Self::Event(_) => 17,
+            Self::Name(_) => 18,
+            Self::Audit(_) => 19,
+            Self::Quarantine(_) => 20,
+            Self::Holds => 39,
+            Self::DataLoss => 40,
+            Self::Credentials => 41,
+            Self::Hook(_) => 42,
+            Self::HookEvent(_) => 43,
+            Self::AccountingSession(_) => 44,
+            Self::Sample(_) => 45,
         }
     }
 
@@ -144,6 +132,7 @@ impl RowKey {
             let (bits, length) = bytes.split_first_chunk()?;
             Prefix::new(u128::from_be_bytes(*bits), u32::from(*length.first()?)).ok()
         };
+
         Some(match family {
             1 => Self::Cluster,
             2 => Self::Network,

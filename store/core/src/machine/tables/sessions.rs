@@ -270,6 +270,7 @@ impl Members {
             Some((name, duid)) => (name.clone(), duid.as_bytes().to_vec()),
             None => Default::default(),
         };
+
         v1::RelationshipRow {
             id: id.0,
             members: members.collect(),
@@ -284,6 +285,7 @@ impl Members {
             let duid = Duid::new(&row.former_server_duid)?;
             members.former = Some((row.former_name.clone(), duid));
         }
+
         for member in &row.members {
             let frontend = FrontendId::new(&member.frontend)?;
             let left = (member.left_index != 0).then_some(LogIndex(member.left_index));

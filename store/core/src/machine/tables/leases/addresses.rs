@@ -45,6 +45,7 @@ impl Leaf {
     #[inline]
     fn search(&self, prefix: Prefix, records: &Slab) -> Result<usize, usize> {
         let key = self.abbreviate(prefix);
+
         // Unlike those of a binary search, these reads do not wait for each other's cache misses.
         let lines = self
             .entries
@@ -56,10 +57,13 @@ impl Leaf {
             .take_while(|(other, _)| *other < key)
             .count();
         let from = lines * LINE_LEN + lower;
+
         let equal = self.entries[from..]
             .iter()
             .take_while(|(other, _)| *other == key)
             .count();
+
+        // Only the records can tell apart the entries with the same abbreviation.
         let found = self.entries[from..from + equal]
             .binary_search_by_key(&prefix, |(_, id)| records[*id].prefix);
         found.map(|at| from + at).map_err(|at| from + at)
@@ -73,10 +77,12 @@ impl Leaf {
         let [(_, first), .., (_, last)] = self.entries[..] else {
             return;
         };
+
         let first = records[first].prefix.bits();
         let span = records[last].prefix.bits() - first;
         self.shift = (u128::BITS - span.leading_zeros()).saturating_sub(24);
         self.base = first.saturating_sub(span);
+
         for at in 0..self.entries.len() {
             self.entries[at].0 = self.abbreviate(records[self.entries[at].1].prefix);
         }
@@ -123,12 +129,14 @@ impl AddressIndex {
             Some((_, leaf)) => leaf,
             None => self.leaves.entry(Key::default()).or_default(),
         };
+
         let (Ok(at) | Err(at)) = if is_last {
             Err(leaf.entries.len())
         } else {
             leaf.search(prefix, records)
         };
         leaf.entries.insert(at, (leaf.abbreviate(prefix), id));
+
         if leaf.entries.len() == LEAF_LEN {
             // Loading would otherwise leave every leaf half empty.
             let kept = if is_last {
@@ -136,6 +144,7 @@ impl AddressIndex {
             } else {
                 LEAF_LEN / 2
             };
+
             let mut next = Leaf {
                 entries: Vec::with_capacity(LEAF_LEN),
                 ..*leaf
@@ -156,6 +165,7 @@ impl AddressIndex {
         let Ok(at) = leaf.search(prefix, records) else {
             return;
         };
+
         leaf.entries.remove(at);
         if leaf.entries.is_empty() {
             self.leaves.remove(&key);
@@ -169,13 +179,15 @@ impl AddressIndex {
         bounds: impl RangeBounds<Prefix>,
         records: &Slab,
     ) -> impl DoubleEndedIterator<Item = RecordId> {
-        let (start, end) = (bounds.start_bound().cloned(), bounds.end_bound().cloned());
+        let start = bounds.start_bound().cloned();
+        let end = bounds.end_bound().cloned();
         let first = match start {
             Bound::Included(prefix) | Bound::Excluded(prefix) => {
                 self.leaf_of(prefix).map(|(key, _)| *key)
             }
             Bound::Unbounded => None,
         };
+
         self.leaves
             .range((Bound::Included(first.unwrap_or_default()), end.map(key_of)))
             .flat_map(move |(_, leaf)| {
@@ -184,6 +196,7 @@ impl AddressIndex {
                     leaf.search(prefix, records)
                         .map_or_else(|at| at, |at| at + 1)
                 };
+
                 let from = match start {
                     Bound::Included(prefix) => before(prefix),
                     Bound::Excluded(prefix) => after(prefix),
@@ -194,6 +207,7 @@ impl AddressIndex {
                     Bound::Excluded(prefix) => before(prefix),
                     Bound::Unbounded => leaf.entries.len(),
                 };
+
                 leaf.entries[from..to].iter().map(|(_, id)| *id)
             })
     }

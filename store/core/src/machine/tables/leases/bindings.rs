@@ -94,6 +94,7 @@ impl BindingIndex {
 
     pub(super) fn remove(&mut self, binding: &BindingKey, id: RecordId) {
         self.finish_loading();
+
         let hash = hash(binding);
         if self
             .table

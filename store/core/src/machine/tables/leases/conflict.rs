@@ -60,6 +60,7 @@ impl Conflict {
                 ClusterTime::ZERO,
             ),
         };
+
         v1::ConflictRow {
             number,
             at_ms: self.at.as_millis(),
@@ -91,6 +92,7 @@ impl Conflict {
             },
             _ => return Err(ConvertError::Unknown("ConflictKind", i64::from(row.kind))),
         };
+
         Ok(Self {
             at: ClusterTime::from_millis(row.at_ms),
             prefix: convert::prefix(row.prefix.as_ref().ok_or(missing("prefix"))?)?,

@@ -35,6 +35,7 @@ impl Deadlines {
                 queued: None,
             });
         }
+
         let group = &mut self.groups[number as usize];
         let old = std::mem::replace(&mut group.deadlines[(id % GROUP_LEN) as usize], deadline);
         if deadline < old
@@ -65,6 +66,7 @@ impl Deadlines {
                 .queue
                 .first()
                 .filter(|((deadline, _), _)| *deadline <= now)?;
+
             let deadlines = &self.groups[number as usize].deadlines;
             let earliest = deadlines
                 .iter()
@@ -77,6 +79,9 @@ impl Deadlines {
             let actual = tied
                 .map(|(deadline, id)| (*deadline, records[id].prefix))
                 .min();
+
+            // If the group's first deadline was postponed since it was queued, another group may
+            // come before it.
             if actual == Some(queued) {
                 return actual;
             }

@@ -129,6 +129,7 @@ impl LeaseMap {
     pub(super) fn put(&mut self, lease: &Lease, deadline: ClusterTime) {
         let found = self.find(lease.prefix);
         let mut pack_extra = || lease.extra.as_ref().map(|extra| self.packer.pack(extra));
+
         let id = if let Some((id, old)) = found {
             let record = self.records.get_mut(id);
             let extra = if old.extra == lease.extra {
@@ -148,6 +149,7 @@ impl LeaseMap {
             self.by_binding.insert(&lease.binding, id);
             id
         };
+
         self.deadlines.set(id, lease.prefix, deadline);
     }
 
@@ -157,6 +159,7 @@ impl LeaseMap {
         if !self.by_address.is_past_end(lease.prefix, &self.records) {
             return self.put(lease, ClusterTime::NEVER);
         }
+
         self.selected = None;
         let extra = lease.extra.as_ref().map(|extra| self.packer.pack(extra));
         let id = self.records.insert(PackedLease::new(lease, extra));
@@ -185,13 +188,17 @@ impl LeaseMap {
     ) -> Vec<Prefix> {
         self.selected = None;
         let ids: Vec<_> = self.by_address.range(.., &self.records).collect();
-        let set = |id| {
+
+        let mut changed = Vec::new();
+        for id in ids {
             let record = self.records.get_mut(id);
             let confirmation = confirmation_of(&record.without_extra());
-            (std::mem::replace(&mut record.confirmation, confirmation) != confirmation)
-                .then_some(record.prefix)
-        };
-        ids.into_iter().filter_map(set).collect()
+            if record.confirmation != confirmation {
+                record.confirmation = confirmation;
+                changed.push(record.prefix);
+            }
+        }
+        changed
     }
 
     /// No lease's timer is earlier than this.

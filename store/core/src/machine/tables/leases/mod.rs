@@ -77,6 +77,22 @@ struct LeaseCounts {
     unconfirmed_active: u64,
 }
 
+/// Whether a record enters or leaves the counts.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Adjustment {
+    Add,
+    Remove,
+}
+
+impl Adjustment {
+    fn apply_to(self, count: &mut u64) {
+        *count = match self {
+            Self::Add => *count + 1,
+            Self::Remove => count.saturating_sub(1),
+        };
+    }
+}
+
 /// The number of records of one pool generation.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct PoolLeases {
@@ -129,17 +145,20 @@ impl LeaseTable {
         let prefix = lease.prefix;
         self.acked_until_max = self.acked_until_max.max(lease.acked_until);
         let old = self.records.get_for_update(prefix);
+
+        // A renewal changes no count and no queue.
         let counted_as = |lease: &Lease| (lease.state, lease.pool, lease.confirmation);
         let is_renewal = lease.state == LeaseState::Active
             && old.as_deref().map(counted_as) == Some(counted_as(lease));
         if !is_renewal && let Some(old) = &old {
-            self.counts.count(old, pools, false);
+            self.counts.count(old, pools, Adjustment::Remove);
             if old.state.awaits_freeing()
                 && let Some(relationship) = relationship_of(old, pools)
             {
                 self.queues.remove(relationship, (old.version, prefix));
             }
         }
+
         if lease.state == LeaseState::Free {
             let is_offered = pools.get(&lease.pool).is_some_and(|p| p.offers(prefix));
             let free = self.counts.free_on_link.get(&lease.binding.link);
@@ -152,8 +171,9 @@ impl LeaseTable {
         {
             self.queues.insert(relationship, (lease.version, prefix));
         }
+
         if !is_renewal {
-            self.counts.count(lease, pools, true);
+            self.counts.count(lease, pools, Adjustment::Add);
         }
         self.records.put(lease, deadline);
         self.changed.push(LeaseChange {
@@ -175,7 +195,7 @@ impl LeaseTable {
     /// Removes a free record.
     pub(crate) fn drop_free(&mut self, prefix: Prefix, pools: &PoolTable, ranges: &mut RangeTable) {
         if let Some(lease) = self.records.get_for_update(prefix) {
-            self.counts.count(&lease, pools, false);
+            self.counts.count(&lease, pools, Adjustment::Remove);
             self.remove(prefix, pools, ranges);
         }
     }
@@ -184,10 +204,12 @@ impl LeaseTable {
         let Some(lease) = self.records.remove(prefix) else {
             return;
         };
+
         // R7 adopts only addresses that never had a record, so mark the range.
         if let Some(range) = pools.get(&lease.pool).and_then(|p| p.pool.range_of(prefix)) {
             ranges.mark_unclean(range);
         }
+
         self.changed.push(LeaseChange {
             prefix,
             old: Some(lease),
@@ -197,13 +219,15 @@ impl LeaseTable {
 
     /// Recounts the records past a pool's offered end after it is resized.
     pub(crate) fn count_past_end(&mut self, state: &PoolState) {
-        let (id, geometry) = (state.pool.id, &state.pool.geometry);
+        let id = state.pool.id;
+        let geometry = &state.pool.geometry;
         let next = state.offered_last_slot.checked_add(1);
         let past = next.filter(|slot| state.retired.is_none() && *slot <= geometry.last_slot());
         let counted = past.map_or(0, |slot| {
             let span = geometry.prefix_at(slot)..=Prefix::address(geometry.last_bits());
             self.records.range(span).filter(|l| l.pool == id).count()
         });
+
         self.counts.by_pool.entry(id).or_default().past_end =
             u64::try_from(counted).unwrap_or(u64::MAX);
     }
@@ -246,12 +270,12 @@ impl LeaseTable {
         let Some(old) = self.records.get_for_update(prefix) else {
             return;
         };
-        let (others_version, created) = (LogIndex(0), LogIndex(0));
+
         self.load(&Lease {
             epoch: Epoch::NONE,
             version: applied,
-            others_version,
-            created,
+            others_version: LogIndex(0),
+            created: LogIndex(0),
             ..Lease::clone(&old)
         });
     }
@@ -269,6 +293,7 @@ impl LeaseTable {
     pub(crate) fn rebuild_indexes(&mut self, pools: &PoolTable) {
         self.records.finish_loading();
         self.counts = LeaseCounts::default();
+
         for record in self.records.range(..) {
             let &PackedLease {
                 prefix,
@@ -279,9 +304,11 @@ impl LeaseTable {
             } = record;
             // Most records need not be unpacked.
             if state == LeaseState::Active && confirmation.is_confirmed() {
-                self.counts.count_in_pool(prefix, pool, state, pools, true);
+                self.counts
+                    .count_in_pool(prefix, pool, state, pools, Adjustment::Add);
             } else {
-                self.counts.count(&record.without_extra(), pools, true);
+                self.counts
+                    .count(&record.without_extra(), pools, Adjustment::Add);
             }
         }
     }
@@ -305,6 +332,8 @@ impl LeaseTable {
     pub(crate) fn take_changed(&mut self) -> Vec<LeaseChange> {
         let mut changed = std::mem::take(&mut self.changed);
         changed.sort_by_key(|change| change.prefix);
+
+        // The sort is stable, so this keeps each record's first `old` and its last `new`.
         changed.dedup_by(|later, first| {
             let is_same = later.prefix == first.prefix;
             if is_same {
@@ -323,8 +352,9 @@ impl LeaseTable {
         let mut counts = LeaseCounts::default();
         let mut ended = 0;
         for record in self.records.range(..) {
-            let (prefix, lease) = (record.prefix, &record.without_extra());
-            counts.count(lease, pools, true);
+            let prefix = record.prefix;
+            let lease = &record.without_extra();
+            counts.count(lease, pools, Adjustment::Add);
             if lease.acked_until > self.acked_until_max {
                 return Err(IndexError::AckedBeyondMaximum(prefix));
             }
@@ -339,6 +369,7 @@ impl LeaseTable {
                 }
             }
         }
+
         if !self.records.is_consistent() {
             return Err(IndexError::AddressesOrBindings);
         }
@@ -353,6 +384,7 @@ impl LeaseTable {
                 ended,
             });
         }
+
         let counted =
             |counts: &LeaseCounts, id: &PoolId| counts.by_pool.get(id).copied().unwrap_or_default();
         match pools
@@ -379,28 +411,27 @@ impl LeaseTable {
 }
 
 impl LeaseCounts {
-    fn count(&mut self, lease: &Lease, pools: &PoolTable, added: bool) {
-        let change = |count: &mut u64| adjust(count, added);
+    fn count(&mut self, lease: &Lease, pools: &PoolTable, adjustment: Adjustment) {
         if lease.state == LeaseState::Free {
-            change(self.free_on_link.entry(lease.binding.link).or_default());
+            adjustment.apply_to(self.free_on_link.entry(lease.binding.link).or_default());
             let key = (lease.pool, lease.state_since, lease.prefix);
-            if added {
-                self.free_by_age.insert(key);
-            } else {
-                self.free_by_age.remove(&key);
-            }
+            match adjustment {
+                Adjustment::Add => self.free_by_age.insert(key),
+                Adjustment::Remove => self.free_by_age.remove(&key),
+            };
         }
+
         if !lease.confirmation.is_confirmed() {
-            if added {
-                self.unconfirmed.insert(lease.prefix);
-            } else {
-                self.unconfirmed.remove(&lease.prefix);
-            }
+            match adjustment {
+                Adjustment::Add => self.unconfirmed.insert(lease.prefix),
+                Adjustment::Remove => self.unconfirmed.remove(&lease.prefix),
+            };
             if lease.state == LeaseState::Active {
-                change(&mut self.unconfirmed_active);
+                adjustment.apply_to(&mut self.unconfirmed_active);
             }
         }
-        self.count_in_pool(lease.prefix, lease.pool, lease.state, pools, added);
+
+        self.count_in_pool(lease.prefix, lease.pool, lease.state, pools, adjustment);
     }
 
     fn count_in_pool(
@@ -409,28 +440,21 @@ impl LeaseCounts {
         pool: PoolId,
         state: LeaseState,
         pools: &PoolTable,
-        added: bool,
+        adjustment: Adjustment,
     ) {
         let pool_counts = self.by_pool.entry(pool).or_default();
         if let Some(count) = pool_counts.by_state.get_mut(state as usize) {
-            adjust(count, added);
+            adjustment.apply_to(count);
         }
         if pools
             .get(&pool)
             .is_some_and(|p| p.retired.is_none() && !p.offers(prefix))
         {
-            adjust(&mut pool_counts.past_end, added);
+            adjustment.apply_to(&mut pool_counts.past_end);
         }
-        if !added && pool_counts.all() == 0 {
+
+        if adjustment == Adjustment::Remove && pool_counts.all() == 0 {
             self.emptied.insert(pool);
         }
     }
-}
-
-fn adjust(count: &mut u64, added: bool) {
-    *count = if added {
-        *count + 1
-    } else {
-        count.saturating_sub(1)
-    };
 }

@@ -38,21 +38,27 @@ impl PackedLease {
     /// `extra` is the stored form of `lease.extra`.
     pub(super) fn new(lease: &Lease, extra: Option<StoredExtra>) -> Self {
         let duid = lease.binding.duid.as_bytes();
-        let (mut bytes, mut at, mut lengths) = ([0; LEN_MAX], DUID_LEN_AT + 1, 0_u64);
+        let mut bytes = [0; LEN_MAX];
+        let mut at = DUID_LEN_AT + 1;
+        let mut lengths = 0_u64;
         for (position, number) in lease.numbers().into_iter().enumerate() {
             let len = WORD - number.leading_zeros() as usize / 8;
             lengths |= (len as u64) << (4 * position);
             bytes[at..at + WORD].copy_from_slice(&number.to_le_bytes());
             at += len;
         }
+
         bytes[..DUID_LEN_AT].copy_from_slice(&lengths.to_le_bytes()[..DUID_LEN_AT]);
         bytes[DUID_LEN_AT] = duid.len().try_into().expect("a DUID has at most 130 bytes");
         bytes[at..at + duid.len()].copy_from_slice(duid);
+
+        // The body is padded, so that the last number can be read as a whole word too.
         let len = at + duid.len().max(WORD);
         let body = match bytes.first_chunk() {
             Some(inline) if len <= INLINE_LEN => Body::Inline(*inline),
             _ => Body::Heap(bytes[..len].into()),
         };
+
         let &Lease {
             prefix,
             pool,
@@ -87,13 +93,17 @@ impl PackedLease {
         };
         let word =
             |at: usize| u64::from_le_bytes(*bytes[at..].first_chunk().expect("the body is padded"));
-        let (mut lengths, mut at) = (word(0), DUID_LEN_AT + 1);
+
+        let mut lengths = word(0);
+        let mut at = DUID_LEN_AT + 1;
         let mut numbers = [0; Lease::NUMBERS];
         for number in &mut numbers {
             let len = (lengths & 0xf) as u32;
             *number = word(at) & !u64::MAX.unbounded_shl(8 * len);
-            (lengths, at) = (lengths >> 4, at + len as usize);
+            lengths >>= 4;
+            at += len as usize;
         }
+
         let duid = Duid::new(&bytes[at..][..bytes[DUID_LEN_AT].into()])
             .expect("it was packed from a DUID");
         let &Self {

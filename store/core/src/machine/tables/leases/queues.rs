@@ -80,12 +80,14 @@ impl FreeingQueues {
         let Some(queue) = self.awaiting.get(&relationship) else {
             return Vec::new();
         };
+
         let after = (LogIndex(scanned.0.saturating_add(1)), Prefix::address(0));
         let passed: Vec<QueueKey> = queue
             .range(after..)
             .take_while(|(index, _)| *index <= acknowledged)
             .copied()
             .collect();
+
         if let Some((last, _)) = passed.last() {
             self.scanned.insert(relationship, *last);
         }

@@ -36,6 +36,7 @@ impl Slab {
                 .extend((id(self.pages.len())..id(self.pages.len() + 1)).rev());
             self.pages.push(Arc::default());
         }
+
         let id = self.vacant.pop().expect("a page was just added");
         *self.entry(id) = Some(record);
         id
