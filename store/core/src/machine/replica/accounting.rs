@@ -2,9 +2,9 @@
 
 use super::Machine;
 use crate::machine::format::{FORMAT_RADIUS_LOGINS, FORMAT_SUBSCRIBERS};
-use crate::machine::rules::held::held_at;
 use crate::machine::tables::Hook;
 use leasehold_model::lookup::AnswerKeys;
+use leasehold_model::network::Link;
 use leasehold_proto::lease::{Lease, LeaseExtra};
 use leasehold_proto::types::Prefix;
 use leasehold_proto::v1::{self, ChangeKind};
@@ -19,9 +19,17 @@ impl Machine {
         hook: &Hook,
         session: &v1::AccountingSession,
     ) -> bool {
-        self.cluster.format < FORMAT_RADIUS_LOGINS
-            || !self.hooks.is_queued(id, session.interim_number)
-                && hook.queue_bytes < hook.settings.queue_limit_bytes / 2
+        if !self.limits_interim_updates() {
+            return true;
+        }
+
+        !self.hooks.is_queued(id, session.interim_number)
+            && hook.queue_bytes < hook.settings.queue_limit_bytes / 2
+    }
+
+    /// Whether sessions record the numbers of their queued events, so that each has at most one Interim-Update queued.
+    fn limits_interim_updates(&self) -> bool {
+        self.cluster.format >= FORMAT_RADIUS_LOGINS
     }
 
     /// The lease's session, or the one that this event starts. It keeps its first user, because the answer that named
@@ -32,7 +40,7 @@ impl Machine {
         lease: &Lease,
         event: &v1::HookEventRow,
     ) -> v1::AccountingSession {
-        let number = if self.cluster.format >= FORMAT_RADIUS_LOGINS {
+        let number = if self.limits_interim_updates() {
             self.hooks.next_number(hook)
         } else {
             0
@@ -58,33 +66,26 @@ impl Machine {
     /// The lease of an accounting session.
     #[must_use]
     pub fn accounted_lease(&self, prefix: Prefix) -> Option<Arc<Lease>> {
-        held_at(
-            &self.cluster,
-            &self.sessions,
-            &self.leases,
-            &self.reservations,
-            prefix,
-        )
+        self.held_lease(prefix)
     }
 
     fn radius_user(&self, lease: &Lease) -> Option<v1::RadiusUser> {
-        let link = self
-            .cluster
-            .network
-            .as_ref()
-            .and_then(|network| network.link(lease.binding.link));
-        let (duid, relay) = (
-            lease.binding.duid.as_bytes(),
-            lease.extra.as_ref().and_then(LeaseExtra::relay),
-        );
-        let host = link.and_then(|link| {
-            let mut keys = AnswerKeys::of_client(link, duid, relay)?;
-            if self.cluster.format < FORMAT_SUBSCRIBERS {
-                keys = keys.in_format_5();
-            }
-            self.hosts.answer(&keys)
-        });
-        host?.answer()?.radius.clone()
+        let link = self.network()?.link(lease.binding.link)?;
+        let keys = self.answer_keys_of(link, lease)?;
+        self.hosts.answer(&keys)?.answer()?.radius.clone()
+    }
+
+    /// The keys under which the current format stores the answer for a lease's client.
+    fn answer_keys_of(&self, link: &Link, lease: &Lease) -> Option<AnswerKeys> {
+        let duid = lease.binding.duid.as_bytes();
+        let relay = lease.extra.as_ref().and_then(LeaseExtra::relay);
+        let keys = AnswerKeys::of_client(link, duid, relay)?;
+
+        if self.cluster.format >= FORMAT_SUBSCRIBERS {
+            Some(keys)
+        } else {
+            Some(keys.in_format_5())
+        }
     }
 
     /// Ends the sessions of a lease that continues.
@@ -92,6 +93,7 @@ impl Machine {
         let Some(lease) = self.accounted_lease(prefix) else {
             return;
         };
+
         let link = self
             .network()
             .and_then(|network| network.link(lease.binding.link));

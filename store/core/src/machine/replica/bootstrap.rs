@@ -12,7 +12,7 @@
 use super::Machine;
 use crate::machine::command::{Bootstrap, RestoreOptions};
 use crate::machine::error::InvalidRow;
-use crate::machine::format::{FORMAT_LEASES_FOLLOW, FORMAT_POOL_WAITS, FORMAT_RECOVERY};
+use crate::machine::format::FORMAT_LEASES_FOLLOW;
 use crate::machine::outcome::Outcome;
 use crate::machine::rules::network::versions;
 use crate::machine::rules::ranges::ahead;
@@ -29,11 +29,13 @@ impl Machine {
         if self.cluster.identity.is_some() {
             return Outcome::AlreadyBootstrapped;
         }
+
         // Running frontends can rebuild a cluster without any rows.
-        let needs_no_rows = params.restored.is_some() && self.cluster.format >= FORMAT_RECOVERY;
+        let needs_no_rows = params.restored.is_some() && self.uses_survivors();
         if self.cluster.restoring != params.restored.is_some() && !needs_no_rows {
             return Outcome::RestoreIncomplete;
         }
+
         self.cluster.identity = Some(Identity {
             id: params.id,
             name: params.cluster.clone(),
@@ -43,6 +45,7 @@ impl Machine {
         if let Some(restored) = &params.restored {
             self.finish_restore(restored);
         }
+
         Outcome::Bootstrapped
     }
 
@@ -51,15 +54,18 @@ impl Machine {
         if self.cluster.identity.is_some() {
             return Outcome::AlreadyBootstrapped;
         }
+
         if first {
             self.discard_staged_rows();
         }
         self.cluster.restoring = true;
+
         for (key, value) in rows {
             if let Err(detail) = self.restore_row(key, value) {
                 return Outcome::RowRefused(format!("row {key:02x?}: {detail}"));
             }
         }
+
         Outcome::RowsStaged
     }
 
@@ -69,17 +75,13 @@ impl Machine {
             .rows()
             .filter_map(|(key, _)| RowKey::decode(&key).ok())
             .collect();
-        let (applied, time, format) =
-            (self.cluster.applied, self.cluster.time, self.cluster.format);
-        let (counters, changed) = (
-            std::mem::take(&mut self.activity.counters),
-            std::mem::take(&mut self.cluster.changed),
-        );
+
+        let counters = std::mem::take(&mut self.activity.counters);
         let cluster = Cluster {
-            applied,
-            time,
-            format,
-            changed,
+            applied: self.cluster.applied,
+            time: self.cluster.time,
+            format: self.cluster.format,
+            changed: std::mem::take(&mut self.cluster.changed),
             ..Cluster::default()
         };
         *self = Self {
@@ -90,6 +92,8 @@ impl Machine {
             },
             ..Self::default()
         };
+
+        // The records are gone, so marking their rows as changed deletes them from disk.
         for key in keys {
             self.cluster.touch(key);
         }
@@ -98,13 +102,16 @@ impl Machine {
     fn restore_row(&mut self, key: &[u8], value: &[u8]) -> Result<(), InvalidRow> {
         let kind = RowKey::decode(key)?;
         let applied = self.cluster.applied;
+
         match kind {
             RowKey::Cluster => {
-                let (time, format) = (self.cluster.time, self.cluster.format);
+                let time = self.cluster.time;
+                let format = self.cluster.format;
                 self.load_row(kind, value)?;
                 self.cluster.time = self.cluster.time.max(time);
                 self.cluster.format = format;
                 succession::record_old_cluster(&mut self.cluster);
+
                 // The bootstrap command sets the cluster's identity, and the new cluster has its own log.
                 self.cluster.identity = None;
                 self.cluster.applied = applied;
@@ -118,6 +125,15 @@ impl Machine {
             }
             _ => self.load_row(kind, value)?,
         }
+
+        self.detach_record(kind);
+        self.cluster.touch(kind);
+        Ok(())
+    }
+
+    /// Removes the old cluster's sessions, log indexes and tokens from a record that was just restored.
+    fn detach_record(&mut self, kind: RowKey) {
+        let applied = self.cluster.applied;
         match kind {
             RowKey::Lease(prefix) => self.leases.detach(prefix, applied),
             RowKey::Host(_) => self.hosts.finish_loading(),
@@ -142,51 +158,56 @@ impl Machine {
             }
             RowKey::Pool(id) => {
                 self.pools.detach(id, applied);
-                if self.cluster.format >= FORMAT_LEASES_FOLLOW {
+                if self.restores_waits_and_limits() {
                     self.pools.mark_limits_acked(id);
                 }
             }
             RowKey::Registration(address) => {
                 if let Some(registration) = self.registrations.get_mut(&address).map(Arc::make_mut)
                 {
-                    (registration.epoch, registration.version) = (Epoch::NONE, applied);
+                    registration.epoch = Epoch::NONE;
+                    registration.version = applied;
                 }
             }
             _ => {}
         }
-        self.cluster.touch(kind);
-        Ok(())
+    }
+
+    /// Whether a restore inherits the wait in its rows, and marks the limits of their pools as acknowledged.
+    fn restores_waits_and_limits(&self) -> bool {
+        self.cluster.format >= FORMAT_LEASES_FOLLOW
     }
 
     /// Completes a restore: builds the indexes and sets the time from which ranges may be granted.
     fn finish_restore(&mut self, options: &RestoreOptions) {
         self.cluster.restoring = false;
         self.cluster.margins.detach();
+
         // The lost cluster may itself have been restored, and still have been waiting for its predecessor's promises.
-        let inherited_wait = if self.cluster.format >= FORMAT_LEASES_FOLLOW {
+        let inherited_wait = if self.restores_waits_and_limits() {
             self.cluster.old_promises_until
         } else {
             ClusterTime::ZERO
         };
+
         let lost = std::mem::take(&mut self.cluster.data_loss);
-        let waits = lost
-            .records()
-            .iter()
-            .map(|record| self.cluster.time + record.session.wait);
-        let until =
-            old_promises::expiry(&self.cluster, &self.pools, &self.leases, &self.reservations);
-        let until = waits.fold(until.max(inherited_wait), Ord::max);
-        let is_recovery = self.cluster.format >= FORMAT_RECOVERY;
+        let mut until =
+            old_promises::expiry(&self.cluster, &self.pools, &self.leases, &self.reservations)
+                .max(inherited_wait);
+        for record in lost.records() {
+            until = until.max(self.cluster.time + record.session.wait);
+        }
         self.cluster.old_promises_until = match self.cluster.network {
             _ if options.without_waiting => ClusterTime::ZERO,
             // The first network determines the wait.
-            None if is_recovery => ClusterTime::NEVER,
+            None if self.uses_survivors() => ClusterTime::NEVER,
             _ => until,
         };
+
         let same_network = options.same_network || options.ahead_seed.is_some();
         let is_same_network = same_network && inherited_wait <= self.cluster.time;
         succession::await_old_frontends(&mut self.cluster, &self.sessions, is_same_network);
-        if is_recovery {
+        if self.uses_survivors() {
             self.cluster.successor_since_unix_ms = Some(0);
             self.cluster.touch(RowKey::DataLoss);
             succession::identify_lost_cluster(
@@ -196,20 +217,11 @@ impl Machine {
                 until,
             );
         }
-        if self.cluster.format >= FORMAT_POOL_WAITS {
-            self.cluster
-                .holds
-                .inherit(self.cluster.time, inherited_wait);
-            holds::cover_rows(
-                &mut self.cluster,
-                &self.pools,
-                &self.leases,
-                &self.reservations,
-            );
-            for record in lost.records() {
-                holds::cover_report(&mut self.cluster, record);
-            }
+
+        if self.has_pool_waits() {
+            self.start_pool_waits(inherited_wait, lost.records());
         }
+
         ahead::prepare_ahead(&mut self.pools, options.ahead_seed);
         let evidence = Evidence {
             age: age_of_leases(self.cluster.time, options.age, lost.records()),
@@ -222,11 +234,29 @@ impl Machine {
             &mut self.reservations,
             evidence,
         );
+
         versions::save_initial_version(&mut self.cluster);
         self.rebuild_indexes();
+
         // The old cluster may have run on after the export, and added or extended pools that these rows do not show
         // (R7).
         self.ranges.granted_before.add(0, u128::MAX);
+    }
+
+    /// Sets how long each address waits, from the restored rows and the frontends' reports of data loss.
+    fn start_pool_waits(&mut self, inherited_wait: ClusterTime, lost: &[DataLoss]) {
+        self.cluster
+            .holds
+            .inherit(self.cluster.time, inherited_wait);
+        holds::cover_rows(
+            &mut self.cluster,
+            &self.pools,
+            &self.leases,
+            &self.reservations,
+        );
+        for record in lost {
+            holds::cover_report(&mut self.cluster, record);
+        }
     }
 
     /// The overall wait after a restore, which no pool's exceeds. Zero if there was none or the handover ended it.
@@ -298,8 +328,9 @@ fn age_of_leases(
             at.saturating_since(time)
         }
     });
-    missing
-        .max()
-        .map(|missing| missing.saturating_add(saved.unwrap_or_default()))
-        .or(saved)
+
+    match missing.max() {
+        Some(missing) => Some(missing.saturating_add(saved.unwrap_or_default())),
+        None => saved,
+    }
 }

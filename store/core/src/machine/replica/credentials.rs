@@ -11,6 +11,7 @@ impl Machine {
         if self.cluster.identity.is_none() {
             return Outcome::NotBootstrapped;
         }
+
         self.cluster.touch(RowKey::Credentials);
         Outcome::Credentials(self.credentials.apply(command))
     }
@@ -60,12 +61,14 @@ impl Machine {
             .iter()
             .flat_map(|network| &network.relationships);
         let partners = relationships.flat_map(|r| std::iter::once(&r.primary).chain(&r.secondary));
+
         let auto = self
             .cluster
             .written
             .iter()
             .flat_map(|written| &written.auto)
             .flat_map(|auto| &auto.frontends);
+
         partners
             .map(|name| name.as_str().to_owned())
             .chain(auto.cloned())

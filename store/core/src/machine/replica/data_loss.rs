@@ -2,6 +2,7 @@
 
 use super::Machine;
 use crate::machine::command::Vouch;
+use crate::machine::format::{FORMAT_POOL_WAITS, FORMAT_RECOVERY};
 use crate::machine::outcome::{Applied, Outcome, OverrideRefusal};
 use crate::machine::rules::recovery::data_loss::{self, SessionOrigin};
 use crate::machine::rules::recovery::{holds, unconfirmed};
@@ -32,6 +33,16 @@ impl Machine {
         self.cluster.data_loss.holds_pool(pool)
     }
 
+    /// Whether a restore follows R11, and so uses what surviving frontends can prove.
+    pub(super) fn uses_survivors(&self) -> bool {
+        self.cluster.format >= FORMAT_RECOVERY
+    }
+
+    /// Whether each pool has its own wait after a restore.
+    pub(super) fn has_pool_waits(&self) -> bool {
+        self.cluster.format >= FORMAT_POOL_WAITS
+    }
+
     pub(crate) fn origin_of(
         &self,
         frontend: &FrontendId,
@@ -54,6 +65,7 @@ impl Machine {
             SessionOrigin::Lost => return Outcome::DataLost,
             SessionOrigin::Unknown { is_rollback } => is_rollback,
         };
+
         self.drop_tokens();
         self.cluster.successor_since_unix_ms = Some(0);
         self.cluster.data_loss.add(DataLoss {
@@ -62,6 +74,8 @@ impl Machine {
             is_rollback,
         });
         self.cluster.touch(RowKey::DataLoss);
+
+        // Clients may hold the reported addresses under leases that the store has lost.
         data_loss::set_held_ranges_closed(
             &self.cluster,
             &self.sessions,
@@ -78,6 +92,7 @@ impl Machine {
                 out,
             );
         }
+
         Outcome::DataLost
     }
 
@@ -90,9 +105,11 @@ impl Machine {
             false,
             out,
         );
+
         self.cluster.data_loss.dismiss_all();
         self.cluster.touch(RowKey::DataLoss);
         self.cluster.old_promises_until = ClusterTime::ZERO;
+
         self.leases.rescan_all();
         self.rebuild_timers();
         Outcome::RecoverySkipped
@@ -111,6 +128,7 @@ impl Machine {
         if vouch.same_network && self.cluster.holds.is_inherited() {
             return Outcome::Overridden(Err(OverrideRefusal::EarlierRestore));
         }
+
         let mut next = unconfirmed::vouch_for_reservations(&mut self.reservations, vouch, out);
         if vouch.trust_renewals {
             next = unconfirmed::vouch_for_leases(&mut self.lease_writer(), vouch, out)

@@ -68,6 +68,7 @@ impl Machine {
                 merged.clashes.push(prefix);
             }
         }
+
         merged
     }
 

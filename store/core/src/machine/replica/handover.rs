@@ -1,7 +1,6 @@
 //! The order of the steps in a handover. `rules/recovery` decides what a handover proves.
 
 use super::Machine;
-use crate::machine::format::{FORMAT_POOL_WAITS, FORMAT_RECOVERY};
 use crate::machine::outcome::Applied;
 use crate::machine::rules::ranges::{ahead, on_hold};
 use crate::machine::rules::reconfigure;
@@ -14,8 +13,10 @@ use leasehold_proto::sabotage::{Mechanism, is_off};
 use leasehold_proto::types::{Epoch, FrontendId};
 use std::time::Duration;
 
-/// How long readers wait for a handover to start or continue, and how long after a restore they wait at most.
-const READER_PATIENCE: (Duration, Duration) = (Duration::from_secs(5), Duration::from_secs(600));
+/// How long readers wait for a handover to start or continue.
+const READER_PATIENCE: Duration = Duration::from_secs(5);
+/// How long after a restore they wait at most.
+const READER_WAIT_MAX: Duration = Duration::from_secs(600);
 
 impl Machine {
     /// Whether leases are still arriving after a restore. Readers would remove the routes and names of the rest.
@@ -23,21 +24,18 @@ impl Machine {
     pub fn is_receiving_handover(&self, now_unix_ms: u64) -> bool {
         // Without frontends, there may be no further entry to advance cluster time.
         let now = self.cluster.time + Duration::from_millis(now_unix_ms.abs_diff(self.unix_ms()));
-        let (old, age) = (&self.cluster.old_frontends, |at| now.saturating_since(at));
-        let restored_at = old.succession.restored_at;
-        self.cluster.accepts_handover()
-            && age(restored_at) < READER_PATIENCE.1
-            && old
-                .by_name
-                .values()
-                .filter(|old| !old.is_finished())
-                .any(|old| {
-                    age(old
-                        .sender()
-                        .and_then(|sender| self.sessions.get(&sender))
-                        .map_or(restored_at, |sender| sender.extended_at))
-                        < READER_PATIENCE.0
-                })
+        let restored_at = self.cluster.old_frontends.succession.restored_at;
+        if !self.cluster.accepts_handover() || now.saturating_since(restored_at) >= READER_WAIT_MAX
+        {
+            return false;
+        }
+
+        let old_frontends = self.cluster.old_frontends.by_name.values();
+        old_frontends.filter(|old| !old.is_finished()).any(|old| {
+            let sender = old.sender().and_then(|sender| self.sessions.get(&sender));
+            let last_heard = sender.map_or(restored_at, |sender| sender.extended_at);
+            now.saturating_since(last_heard) < READER_PATIENCE
+        })
     }
 
     /// Applies one part of a frontend's handover. `epoch` is its session in the new cluster.
@@ -46,22 +44,19 @@ impl Machine {
             out.record_violation("the session that hands over is missing");
             return;
         };
-        let (frontend, shift) = (
-            session.frontend.clone(),
-            TimeShift {
-                from: part.time,
-                to: session.opened_at,
-            },
-        );
-        if self.cluster.format < FORMAT_RECOVERY
-            || part.cluster.is_none()
-            || self.predecessors().is_empty()
-        {
+        let frontend = session.frontend.clone();
+        let shift = TimeShift {
+            from: part.time,
+            to: session.opened_at,
+        };
+
+        if !self.uses_survivors() || part.cluster.is_none() || self.predecessors().is_empty() {
             return self.apply_leases_only(&frontend, epoch, part, out);
         }
         if !self.cluster.accepts_handover() || !self.cluster.is_predecessor(part.cluster) {
             return;
         }
+
         self.cluster.touch(RowKey::Handover);
         let as_of = handover::as_of(&self.cluster.old_frontends, &frontend, part);
         if let Some(header) = &part.header {
@@ -76,13 +71,14 @@ impl Machine {
             );
             return;
         }
-        let has_holds = self.cluster.format >= FORMAT_POOL_WAITS;
-        if has_holds {
+
+        if self.has_pool_waits() {
             holds::cover_part(&mut self.cluster, &self.pools, part, shift);
             for span in &part.closed {
                 holds::cover_former_pool(&mut self.cluster, *span);
             }
         }
+
         // Of a frontend's processes, only the one with the newest state hands over more than its leases.
         let old = self
             .cluster
@@ -92,49 +88,21 @@ impl Machine {
             .filter(|old| old.sender() == Some(epoch));
         let covered = old.map(|old| hosts::advance(&mut old.reached, part));
         if let Some(covered) = &covered {
-            HostMerge {
-                writer: self.host_writer(),
-                frontend: &frontend,
-                as_of,
-                shift,
-            }
-            .merge_hosts(covered, part, out);
-            for reservation in &part.reservations {
-                let merge = HostMerge {
-                    writer: self.host_writer(),
-                    frontend: &frontend,
-                    as_of,
-                    shift,
-                };
-                if let Some(record) = merge.merged_reservation(reservation) {
-                    if record.wait.is_none() {
-                        leases::free_overlapping(&mut self.lease_writer(), reservation.prefix, out);
-                    }
-                    hosts::put_reservation(&mut self.host_writer(), record, out);
-                }
-            }
+            self.merge_handed_over_hosts(&frontend, as_of, shift, covered, part, out);
         }
-        if !is_off(Mechanism::HandedOverLeases) {
-            for (first, last) in
-                leases::record_all(&mut self.lease_writer(), epoch, as_of, shift, part, out)
-            {
-                self.cluster.old_frontends.closed.add(first, last);
-                self.cluster
-                    .old_frontends
-                    .succession
-                    .unrecorded
-                    .add(first, last);
-                if has_holds {
-                    holds::cover_former_pool(&mut self.cluster, (first, last));
-                }
-            }
+
+        if records_handed_over_leases() {
+            self.record_handed_over_leases(epoch, as_of, shift, part, out);
         }
         self.registrar()
             .apply_handover(epoch, shift, &part.registrations, out);
+
+        // Only a session of the lost cluster proves that the rest of its own ranges is free (R11).
         if covered.is_some() && as_of.is_of_lost_cluster() {
             leases::end_freed_in(&mut self.lease_writer(), &part.owned, as_of, out);
             on_hold::open_proven(&mut self.range_allocator(), &part.owned);
         }
+
         handover::record_progress(
             &mut self.cluster.old_frontends,
             &frontend,
@@ -142,6 +110,61 @@ impl Machine {
             as_of,
             part,
         );
+    }
+
+    fn merge_handed_over_hosts(
+        &mut self,
+        frontend: &FrontendId,
+        as_of: AsOf,
+        shift: TimeShift,
+        covered: &hosts::Covered,
+        part: &Handover,
+        out: &mut Applied,
+    ) {
+        HostMerge {
+            writer: self.host_writer(),
+            frontend,
+            as_of,
+            shift,
+        }
+        .merge_hosts(covered, part, out);
+
+        for reservation in &part.reservations {
+            let merge = HostMerge {
+                writer: self.host_writer(),
+                frontend,
+                as_of,
+                shift,
+            };
+            if let Some(record) = merge.merged_reservation(reservation) {
+                // A reservation becomes active only when all overlapping pool leases are free (R10).
+                if record.wait.is_none() {
+                    leases::free_overlapping(&mut self.lease_writer(), reservation.prefix, out);
+                }
+                hosts::put_reservation(&mut self.host_writer(), record, out);
+            }
+        }
+    }
+
+    fn record_handed_over_leases(
+        &mut self,
+        epoch: Epoch,
+        as_of: AsOf,
+        shift: TimeShift,
+        part: &Handover,
+        out: &mut Applied,
+    ) {
+        // Addresses that may be in use but could not be recorded must stay closed, or they could be assigned again.
+        for (first, last) in
+            leases::record_all(&mut self.lease_writer(), epoch, as_of, shift, part, out)
+        {
+            let old = &mut self.cluster.old_frontends;
+            old.closed.add(first, last);
+            old.succession.unrecorded.add(first, last);
+            if self.has_pool_waits() {
+                holds::cover_former_pool(&mut self.cluster, (first, last));
+            }
+        }
     }
 
     fn apply_header(
@@ -156,16 +179,19 @@ impl Machine {
         let is_newest = handover::await_if_newest(old, as_of, &header.network);
         let is_adopted = is_newest && old.succession.network_authority == Authority::NewestHandover;
         let is_news = as_of > old.succession.rows;
+
         if is_newest {
             ahead::prepare_ahead(&mut self.pools, None);
         }
         if is_adopted || self.cluster.network.is_none() {
             self.adopt_network(frontend, &header.network, out);
         }
+
         old_promises::cover_handover(&mut self.cluster, header, shift);
-        if self.cluster.format >= FORMAT_POOL_WAITS {
+        if self.has_pool_waits() {
             holds::cover_header(&mut self.cluster, &self.reservations, header, shift);
         }
+
         if let Some(secret) = &header.secret {
             reconfigure::init_secret(&mut self.cluster, secret, out);
         }
@@ -191,14 +217,16 @@ impl Machine {
         {
             return;
         }
+
         // If the frontend saw a newer network than the export has, pool ids may differ and frontends may have joined.
         let is_known =
             old.is_some() && part.network_version <= self.cluster.old_frontends.network_version;
         // If it saw an older one, its session may belong to an empty cluster bootstrapped by mistake.
         let mut consistent =
             is_known && part.network_version == self.cluster.old_frontends.network_version;
+
         if is_known {
-            if !is_off(Mechanism::HandedOverLeases) {
+            if records_handed_over_leases() {
                 for lease in &part.leases {
                     consistent &=
                         leases::apply_handover_lease(&mut self.lease_writer(), lease, out);
@@ -208,6 +236,7 @@ impl Machine {
                 consistent &= handover::apply_handover_range(&mut self.cluster, &self.pools, range);
             }
         }
+
         let is_vouched_for =
             self.predecessors().is_empty() || self.cluster.old_frontends.is_network_vouched_for();
         consistent &= is_vouched_for;
@@ -231,4 +260,9 @@ impl Machine {
             self.cluster.touch(RowKey::Handover);
         }
     }
+}
+
+/// Always true, unless a test has disabled this safeguard.
+fn records_handed_over_leases() -> bool {
+    !is_off(Mechanism::HandedOverLeases)
 }

@@ -5,7 +5,6 @@
 
 use super::Machine;
 use crate::machine::outcome::{Change, ChangedRecord, HeldChange};
-use crate::machine::rules::held::held_at;
 use crate::machine::tables::HookTable;
 use leasehold_model::network::auto::configured_name;
 use leasehold_proto::lease::Lease;
@@ -15,7 +14,24 @@ use prost::Message;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-type LeaseEvent = (ChangeKind, Arc<Lease>, Option<FrontendId>);
+struct LeaseEvent {
+    kind: ChangeKind,
+    lease: Arc<Lease>,
+    /// The frontend that caused the event, if one did.
+    frontend: Option<FrontendId>,
+}
+
+impl LeaseEvent {
+    fn is_end(&self) -> bool {
+        !matches!(self.kind, ChangeKind::Leased | ChangeKind::Renewed)
+    }
+}
+
+/// A hook that is to receive an event.
+struct Recipient {
+    id: u64,
+    is_accounting: bool,
+}
 
 /// The type of event by which hooks know a change.
 #[must_use]
@@ -43,81 +59,41 @@ impl Machine {
         changes: &[Change],
         requested: &BTreeSet<Prefix>,
     ) {
-        for (place, (kind, lease, frontend)) in
-            (0..).zip(self.lease_events(held, changes, requested))
-        {
-            let is_requested = kind == ChangeKind::Renewed && requested.contains(&lease.prefix);
-            let link = self
-                .cluster
-                .network
-                .as_ref()
-                .and_then(|network| network.link(lease.binding.link));
-            let link = link.map_or("", |link| &link.name);
-            // Reserving a lease takes it out of its pool, but a hook for that pool must still see it end.
-            let covering = || {
-                self.cluster
-                    .network
-                    .as_ref()?
-                    .pools_at(lease.prefix)
-                    .next()
-                    .map(|pool| &*pool.name)
-            };
-            let pool = self
-                .pools
-                .get(&lease.pool)
-                .map(|state| &*state.pool.name)
-                .or_else(covering)
-                .map_or("", configured_name);
-            let allows =
-                |names: &[String], name: &str| names.is_empty() || names.iter().any(|n| n == name);
-            let is_end = !matches!(kind, ChangeKind::Leased | ChangeKind::Renewed);
-            let mut wanted_by = Vec::new();
-            for (id, hook) in self.hooks.iter() {
-                let v1::HookSettings {
-                    events,
-                    links,
-                    pools,
-                    accounting,
-                    kea,
-                    ..
-                } = &hook.settings;
-                let is_listed = events.contains(&hook_event_type(kind).into())
-                    || *kea && is_requested && events.contains(&HookEventType::Assigned.into());
-                let is_selected = allows(links, link) && allows(pools, pool);
-                let is_wanted = match (accounting, self.hooks.sessions.get(&(id, lease.prefix))) {
-                    (false, _) => is_listed && is_selected,
-                    // A lease that is older than the hook starts its session when it is renewed.
-                    (true, None) => is_selected && !is_end,
-                    (true, Some(session)) if kind == ChangeKind::Renewed => {
-                        is_listed && self.has_room_for_interim(id, hook, session)
-                    }
-                    (true, Some(_)) => is_listed,
-                };
-                if is_wanted {
-                    wanted_by.push((id, *accounting));
-                }
-            }
-            if wanted_by.is_empty() {
+        for (place, event) in (0..).zip(self.lease_events(held, changes, requested)) {
+            let lease = &event.lease;
+            let is_requested =
+                event.kind == ChangeKind::Renewed && requested.contains(&lease.prefix);
+            let link = self.link_name_of(lease);
+            let pool = self.pool_name_of(lease);
+
+            let recipients = self.recipients_of(&event, link, pool, is_requested);
+            if recipients.is_empty() {
                 continue;
             }
+
             let mut row = v1::HookEventRow {
                 cluster_id: self.cluster_id().0,
                 index: self.cluster.applied.0,
                 place,
                 at_ms: self.cluster.time.as_millis(),
                 unix_ms: self.cluster.unix_ms,
-                kind: kind.into(),
+                kind: event.kind.into(),
                 lease: lease.encode_to_vec(),
                 link: link.to_owned(),
                 pool: pool.to_owned(),
-                frontend: frontend.map(|name| name.to_string()).unwrap_or_default(),
+                frontend: event
+                    .frontend
+                    .as_ref()
+                    .map(ToString::to_string)
+                    .unwrap_or_default(),
                 session: None,
                 requested: is_requested,
             };
-            for (id, is_accounting) in wanted_by {
-                row.session = is_accounting.then(|| self.accounting_session(id, &lease, &row));
+
+            for Recipient { id, is_accounting } in recipients {
+                row.session = is_accounting.then(|| self.accounting_session(id, lease, &row));
                 match &row.session {
-                    Some(_) if is_end => drop(self.hooks.remove_session(id, lease.prefix)),
+                    Some(_) if event.is_end() => drop(self.hooks.remove_session(id, lease.prefix)),
                     Some(session)
                         if self.hooks.sessions.get(&(id, lease.prefix)) != Some(session) =>
                     {
@@ -130,21 +106,74 @@ impl Machine {
         }
     }
 
+    /// The name of a lease's link. Empty if the link is gone.
+    fn link_name_of(&self, lease: &Lease) -> &str {
+        let link = self
+            .network()
+            .and_then(|network| network.link(lease.binding.link));
+        link.map_or("", |link| &link.name)
+    }
+
+    /// The configured name of a lease's pool. Empty if there is none.
+    fn pool_name_of(&self, lease: &Lease) -> &str {
+        if let Some(state) = self.pools.get(&lease.pool) {
+            return configured_name(&state.pool.name);
+        }
+
+        // Reserving a lease takes it out of its pool, but a hook for that pool must still see it end.
+        let covering = self
+            .network()
+            .and_then(|network| network.pools_at(lease.prefix).next());
+        covering.map_or("", |pool| configured_name(&pool.name))
+    }
+
+    /// The hooks that want an event. `is_requested` marks a renewal that answered a Request.
+    fn recipients_of(
+        &self,
+        event: &LeaseEvent,
+        link: &str,
+        pool: &str,
+        is_requested: bool,
+    ) -> Vec<Recipient> {
+        let mut recipients = Vec::new();
+        for (id, hook) in self.hooks.iter() {
+            let v1::HookSettings {
+                events,
+                links,
+                pools,
+                accounting,
+                kea,
+                ..
+            } = &hook.settings;
+            let is_listed = events.contains(&hook_event_type(event.kind).into())
+                || *kea && is_requested && events.contains(&HookEventType::Assigned.into());
+            let is_selected = allows(links, link) && allows(pools, pool);
+
+            let is_wanted = match (accounting, self.hooks.session(id, event.lease.prefix)) {
+                (false, _) => is_listed && is_selected,
+                // A lease that is older than the hook starts its session when it is renewed.
+                (true, None) => is_selected && !event.is_end(),
+                (true, Some(session)) if event.kind == ChangeKind::Renewed => {
+                    is_listed && self.has_room_for_interim(id, hook, session)
+                }
+                (true, Some(_)) => is_listed,
+            };
+            if is_wanted {
+                recipients.push(Recipient {
+                    id,
+                    is_accounting: *accounting,
+                });
+            }
+        }
+        recipients
+    }
+
     fn lease_events(
         &self,
         held: &[HeldChange],
         changes: &[Change],
         requested: &BTreeSet<Prefix>,
     ) -> Vec<LeaseEvent> {
-        let held_now = |at| {
-            held_at(
-                &self.cluster,
-                &self.sessions,
-                &self.leases,
-                &self.reservations,
-                at,
-            )
-        };
         // The lease of each changed address, according to the events so far.
         let mut announced: BTreeMap<Prefix, Option<Arc<Lease>>> = held
             .iter()
@@ -152,34 +181,27 @@ impl Machine {
                 Some((old.as_ref().or(new.as_ref())?.prefix, old.clone()))
             })
             .collect();
-        let early_ends = changes.iter().filter_map(
-            |Change {
-                 kind,
-                 record,
-                 frontend,
-             }| match (kind, record) {
-                (
-                    ChangeKind::Released | ChangeKind::Declined | ChangeKind::Ended,
-                    ChangedRecord::Lease(lease, _),
-                ) => Some((kind, lease, frontend)),
-                _ => None,
-            },
-        );
-        let fixed = early_ends
-            .clone()
-            .filter(|(_, lease, _)| lease.pool == PoolId(0));
-        let fixed: BTreeMap<_, _> = fixed
-            .map(|(_, lease, _)| (lease.prefix, &lease.binding))
+
+        // First come the leases that ended early, because only their changes say why.
+        let fixed: BTreeMap<_, _> = changes
+            .iter()
+            .filter_map(ended_early)
+            .filter(|lease| lease.pool == PoolId(0))
+            .map(|lease| (lease.prefix, &lease.binding))
             .collect();
         let mut events = Vec::new();
-        for (kind, lease, frontend) in early_ends {
+        for change in changes {
+            let Some(lease) = ended_early(change) else {
+                continue;
+            };
             // A recently reserved lease has two records, which end together.
             if lease.pool != PoolId(0) && fixed.get(&lease.prefix) == Some(&&lease.binding) {
                 continue;
             }
+
             let last = announced
                 .entry(lease.prefix)
-                .or_insert_with(|| held_now(lease.prefix));
+                .or_insert_with(|| self.held_lease(lease.prefix));
             // A fixed lease can be released after its expiry was announced.
             if lease.version == self.cluster.applied
                 || last
@@ -187,31 +209,43 @@ impl Machine {
                     .is_some_and(|last| last.binding == lease.binding)
             {
                 self.compare(last.take().as_ref(), Some(lease), &mut events);
-                events.push((*kind, Arc::clone(lease), frontend.clone()));
+                events.push(LeaseEvent {
+                    kind: change.kind,
+                    lease: Arc::clone(lease),
+                    frontend: change.frontend.clone(),
+                });
             }
         }
+
+        // Then come the events that lead from what was announced last to what is held now.
         for at in requested {
-            announced.entry(*at).or_insert_with(|| held_now(*at));
+            announced.entry(*at).or_insert_with(|| self.held_lease(*at));
         }
         for (at, last) in announced {
-            let (now, count) = (held_now(at), events.len());
+            let now = self.held_lease(at);
+            let count = events.len();
             self.compare(last.as_ref(), now.as_ref(), &mut events);
+
             // A router that has restarted needs its routes again, even if its lease has not changed.
             if let Some(lease) = now
                 && requested.contains(&at)
                 && events.len() == count
             {
-                let frontend = self.frontend_of(&lease);
-                events.push((ChangeKind::Renewed, lease, frontend));
+                events.push(self.reported_event(ChangeKind::Renewed, lease));
             }
         }
+
         events
     }
 
-    fn frontend_of(&self, lease: &Lease) -> Option<FrontendId> {
-        self.sessions
-            .get(&lease.epoch)
-            .map(|session| session.frontend.clone())
+    /// An event that is attributed to the frontend of the lease's session.
+    fn reported_event(&self, kind: ChangeKind, lease: Arc<Lease>) -> LeaseEvent {
+        let session = self.sessions.get(&lease.epoch);
+        LeaseEvent {
+            kind,
+            lease,
+            frontend: session.map(|session| session.frontend.clone()),
+        }
     }
 
     /// Adds the events that lead from one lease of an address to the next.
@@ -226,20 +260,42 @@ impl Machine {
             if !new.epoch.is_none()
                 && (old.valid_until, &old.extra) != (new.valid_until, &new.extra)
             {
-                events.push((ChangeKind::Renewed, Arc::clone(new), self.frontend_of(new)));
+                events.push(self.reported_event(ChangeKind::Renewed, Arc::clone(new)));
             }
             return;
         }
+
         if let Some(old) = old {
             let kind = if old.valid_until <= self.cluster.time {
                 ChangeKind::Expired
             } else {
                 ChangeKind::Ended
             };
-            events.push((kind, Arc::clone(old), None));
+            events.push(LeaseEvent {
+                kind,
+                lease: Arc::clone(old),
+                frontend: None,
+            });
         }
+
         if let Some(new) = new {
-            events.push((ChangeKind::Leased, Arc::clone(new), self.frontend_of(new)));
+            events.push(self.reported_event(ChangeKind::Leased, Arc::clone(new)));
         }
+    }
+}
+
+/// Whether a hook's list of links or pools selects this one. An empty list selects all.
+fn allows(names: &[String], name: &str) -> bool {
+    names.is_empty() || names.iter().any(|listed| listed == name)
+}
+
+/// The lease that a change has ended, unless it did so by expiry.
+fn ended_early(change: &Change) -> Option<&Arc<Lease>> {
+    match (change.kind, &change.record) {
+        (
+            ChangeKind::Released | ChangeKind::Declined | ChangeKind::Ended,
+            ChangedRecord::Lease(lease, _),
+        ) => Some(lease),
+        _ => None,
     }
 }

@@ -23,6 +23,7 @@ pub fn check(machine: &Machine) -> Result<(), InvariantError> {
     if machine.is_restoring() {
         return Ok(());
     }
+
     leases_do_not_overlap(machine)?;
     granted_spans_are_disjoint(machine)?;
     registrations_do_not_overlap_leases(machine)?;
@@ -85,6 +86,7 @@ pub fn registrations_do_not_overlap_leases(machine: &Machine) -> Result<(), Inva
         {
             return Err(InvariantError::RegisteredAndLeased(at));
         }
+
         if registration.address != *address || registration.has_ended() {
             return Err(InvariantError::Registration(at));
         }
@@ -98,9 +100,7 @@ pub fn registrations_do_not_overlap_leases(machine: &Machine) -> Result<(), Inva
 /// # Errors
 /// Identifies the range.
 pub fn range_owners_exist(machine: &Machine) -> Result<(), InvariantError> {
-    let records = machine.ranges.count(range_map::ALL, |_| true);
-    let may_take_steps =
-        machine.cluster.format >= FORMAT_GRADUAL_RELEASE && records > STEP_MAX as u64;
+    let may_take_steps = may_release_in_steps(machine);
 
     for (range, state) in machine.ranges.iter() {
         let Some(owner) = state.owner() else { continue };
@@ -112,6 +112,12 @@ pub fn range_owners_exist(machine: &Machine) -> Result<(), InvariantError> {
         }
     }
     Ok(())
+}
+
+/// Whether the ranges of a terminated session may take several entries to be closed.
+fn may_release_in_steps(machine: &Machine) -> bool {
+    let records = machine.ranges.count(range_map::ALL, |_| true);
+    machine.cluster.format >= FORMAT_GRADUAL_RELEASE && records > STEP_MAX as u64
 }
 
 /// Exactly the ranges granted or skipped so far have records, apart from random ones and those proven after a restore.
@@ -126,6 +132,7 @@ pub fn ranges_are_accounted_for(machine: &Machine) -> Result<(), InvariantError>
             0
         };
         let near = pool.next_fresh_index.max(ascending);
+
         let indexes = machine
             .ranges
             .range(range_map::pool_from(*id, 0))
@@ -155,6 +162,7 @@ pub fn owned_ranges_do_not_overlap(machine: &Machine) -> Result<(), InvariantErr
         let Some((first, last)) = geometry.slots_of(range.index) else {
             return Err(InvariantError::RangePastEnd(range));
         };
+
         // If the pool was truncated within this range, the owner may use only the part before the new end.
         let last = last.min(pool.offered_last_slot);
         if first <= last {
@@ -165,6 +173,7 @@ pub fn owned_ranges_do_not_overlap(machine: &Machine) -> Result<(), InvariantErr
             ));
         }
     }
+
     spans.sort_unstable();
     match spans.windows(2).find(|pair| pair[0].1 >= pair[1].0) {
         Some(pair) => Err(InvariantError::RangesOverlap(pair[0].2, pair[1].2)),
@@ -176,6 +185,7 @@ impl Machine {
     fn check_hosts(&self) -> Result<(), InvariantError> {
         self.hosts.check()?;
         self.reservations.check()?;
+
         for host in self.hosts.values().chain(
             self.cluster
                 .network
@@ -187,6 +197,7 @@ impl Machine {
             {
                 return Err(InvariantError::HostNotFound(host.name.to_string()));
             }
+
             let host_of = |prefix| self.reservations.shared(prefix)?.host.as_ref();
             if let Some(prefix) = host
                 .fixed
@@ -199,6 +210,7 @@ impl Machine {
                 });
             }
         }
+
         for record in self.reservations.iter() {
             if let Some(fault) = self.reservation_fault(record) {
                 return Err(InvariantError::Reservation {
@@ -211,11 +223,13 @@ impl Machine {
     }
 
     fn reservation_fault(&self, record: &ReservationRecord) -> Option<&'static str> {
-        let (shared, waits) = (&record.shared, record.wait.is_some());
+        let shared = &record.shared;
+        let waits = record.wait.is_some();
         let Some(key) = &shared.host else {
             return (!waits || shared.access != Access::Nobody)
                 .then_some("has no host, and does not end");
         };
+
         let access_valid = match shared.access {
             Access::Nobody => waits,
             Access::Open => !waits && (key.is_port() || record.assigned_since.is_some()),
@@ -227,6 +241,7 @@ impl Machine {
                 .overlapping(shared.prefix)
                 .filter(|r| r.shared.prefix != shared.prefix)
         };
+
         let faults = [
             (!access_valid, "has an access that does not fit its state"),
             (

@@ -39,6 +39,17 @@ impl Machine {
         self.leases.of_client(link, duid)
     }
 
+    /// The pool lease or fixed lease that a client may be using at an address or prefix.
+    pub(super) fn held_lease(&self, prefix: Prefix) -> Option<Arc<Lease>> {
+        held::held_at(
+            &self.cluster,
+            &self.sessions,
+            &self.leases,
+            &self.reservations,
+            prefix,
+        )
+    }
+
     /// All leases that clients may be using, in unspecified order.
     #[must_use]
     pub fn all_held(&self) -> Vec<SharedLease> {

@@ -236,6 +236,7 @@ impl Machine {
                 RangeUse::Closed(_) => RangeStatus::Closed,
                 RangeUse::Free | RangeUse::Skipped => RangeStatus::Free,
             };
+
             RangeView {
                 range,
                 owner,
@@ -262,6 +263,7 @@ impl Machine {
             let (RangeUse::Granted(owner) | RangeUse::Closed(owner)) = used else {
                 return None;
             };
+
             let frontend = self
                 .sessions
                 .get(&owner)
@@ -296,6 +298,7 @@ impl Machine {
         // A frontend hands over only once.
         let is_possible = old.wait_ends == WaitEnd::Handover
             && !old.awaited().any(|name| old.by_name[name].is_finished());
+
         let mut awaited = Vec::new();
         if is_possible && self.cluster.grants_are_held() {
             awaited.extend(old.awaited());

@@ -28,93 +28,8 @@ use std::sync::Arc;
 
 impl Machine {
     pub(super) fn take_changed_rows(&mut self, mut leases: &[LeaseChange], out: &mut Applied) {
-        // Cluster time and the log index are in one small row, which changes with every entry.
-        let mut changed = vec![RowKey::Cluster];
-        changed.extend(std::mem::take(&mut self.cluster.changed));
-        changed.extend(
-            self.sessions
-                .relationships
-                .take_changed()
-                .into_iter()
-                .map(RowKey::Relationship),
-        );
-        changed.extend(self.pools.take_changed().into_iter().map(RowKey::Pool));
-        changed.extend(
-            self.sessions
-                .take_changed()
-                .into_iter()
-                .map(RowKey::Session),
-        );
-        changed.extend(self.ranges.take_changed().into_iter().map(RowKey::Range));
-        changed.extend(
-            self.leases
-                .conflicts
-                .take_changed()
-                .into_iter()
-                .map(RowKey::Conflict),
-        );
-        changed.extend(
-            self.registrations
-                .take_changed()
-                .into_iter()
-                .map(RowKey::Registration),
-        );
-        changed.extend(
-            self.ranges
-                .granted_before
-                .take_changed()
-                .into_iter()
-                .map(RowKey::GrantedBefore),
-        );
-        changed.extend(
-            self.cluster
-                .versions
-                .take_changed()
-                .into_iter()
-                .map(RowKey::Version),
-        );
-        changed.extend(self.hosts.take_changed().into_iter().map(RowKey::Host));
-        changed.extend(
-            self.reservations
-                .take_changed()
-                .into_iter()
-                .map(RowKey::Reservation),
-        );
-        changed.extend(self.journal.take_changed().into_iter().map(RowKey::Event));
-        changed.extend(self.dns.take_changed().into_iter().map(RowKey::Name));
-        changed.extend(self.audit.take_changed().into_iter().map(RowKey::Audit));
-        changed.extend(
-            self.leases
-                .quarantines
-                .take_changed()
-                .into_iter()
-                .map(RowKey::Quarantine),
-        );
-        if self.cluster.holds.take_changed() {
-            changed.push(RowKey::Holds);
-        }
-        changed.extend(
-            self.hooks
-                .by_id
-                .take_changed()
-                .into_iter()
-                .map(RowKey::Hook),
-        );
-        changed.extend(
-            self.hooks
-                .events
-                .take_changed()
-                .into_iter()
-                .map(RowKey::HookEvent),
-        );
-        changed.extend(
-            self.hooks
-                .sessions
-                .take_changed()
-                .into_iter()
-                .map(RowKey::AccountingSession),
-        );
-        changed.extend(self.samples.take_changed().into_iter().map(RowKey::Sample));
+        let mut changed = self.take_changed_keys();
+
         // A restore marks lease rows directly. All leases then take the slower path, which deduplicates keys.
         if changed.iter().any(|key| matches!(key, RowKey::Lease(_))) {
             changed.extend(
@@ -125,20 +40,26 @@ impl Machine {
         }
         changed.sort();
         changed.dedup();
+
         out.reindex
             .extend(changed.iter().filter_map(|key| match *key {
                 RowKey::Registration(address) => Some(RecordKey::Registration(address)),
                 RowKey::Host(number) => Some(RecordKey::Host(number + 1)),
                 _ => None,
             }));
+
         let row = |key: &RowKey| Row {
             key: key.encode(),
             value: self.row(*key),
         };
+
+        // Rows are written in key order, so the leases go between the families before and after
+        // theirs.
         let (before, after) = changed
             .split_at(changed.partition_point(|key| *key < RowKey::Lease(Prefix::address(0))));
         out.rows
             .reserve(changed.len() + leases.len(), TYPICAL_LEASE_LEN);
+
         out.rows.extend(before.iter().map(row));
         for LeaseChange { prefix, new, .. } in leases {
             let value = new
@@ -148,6 +69,57 @@ impl Machine {
                 .write(|bytes| RowKey::Lease(*prefix).write(bytes), value);
         }
         out.rows.extend(after.iter().map(row));
+    }
+
+    /// The keys of the changed rows, in no order. The lease table reports its changes separately.
+    fn take_changed_keys(&mut self) -> Vec<RowKey> {
+        // Cluster time and the log index are in one small row, which changes with every entry.
+        let mut changed = vec![RowKey::Cluster];
+        changed.extend(std::mem::take(&mut self.cluster.changed));
+        if self.cluster.holds.take_changed() {
+            changed.push(RowKey::Holds);
+        }
+
+        let keys = &mut changed;
+        add_keys(
+            keys,
+            RowKey::Relationship,
+            self.sessions.relationships.take_changed(),
+        );
+        add_keys(keys, RowKey::Pool, self.pools.take_changed());
+        add_keys(keys, RowKey::Session, self.sessions.take_changed());
+        add_keys(keys, RowKey::Range, self.ranges.take_changed());
+        add_keys(keys, RowKey::Conflict, self.leases.conflicts.take_changed());
+        add_keys(
+            keys,
+            RowKey::Registration,
+            self.registrations.take_changed(),
+        );
+        add_keys(
+            keys,
+            RowKey::GrantedBefore,
+            self.ranges.granted_before.take_changed(),
+        );
+        add_keys(keys, RowKey::Version, self.cluster.versions.take_changed());
+        add_keys(keys, RowKey::Host, self.hosts.take_changed());
+        add_keys(keys, RowKey::Reservation, self.reservations.take_changed());
+        add_keys(keys, RowKey::Event, self.journal.take_changed());
+        add_keys(keys, RowKey::Name, self.dns.take_changed());
+        add_keys(keys, RowKey::Audit, self.audit.take_changed());
+        add_keys(
+            keys,
+            RowKey::Quarantine,
+            self.leases.quarantines.take_changed(),
+        );
+        add_keys(keys, RowKey::Hook, self.hooks.by_id.take_changed());
+        add_keys(keys, RowKey::HookEvent, self.hooks.events.take_changed());
+        add_keys(
+            keys,
+            RowKey::AccountingSession,
+            self.hooks.sessions.take_changed(),
+        );
+        add_keys(keys, RowKey::Sample, self.samples.take_changed());
+        changed
     }
 
     /// All rows, in key order: the canonical form of the whole state.
@@ -209,6 +181,7 @@ impl Machine {
                     .map(|k| RowKey::AccountingSession(*k)),
             )
             .chain(self.samples.keys().map(|k| RowKey::Sample(*k)));
+
         keys.filter_map(|k| self.row(k).map(|value| (k.encode(), value)))
     }
 
@@ -303,6 +276,7 @@ impl Machine {
             None => Default::default(),
         };
         let (timing_max, timing_lowering) = self.cluster.margins.to_row();
+
         v1::ClusterRow {
             format_version: self.format(),
             cluster,
@@ -474,6 +448,7 @@ impl Machine {
     fn load_cluster(&mut self, row: &v1::ClusterRow) -> Result<(), InvalidRow> {
         check_format(row.format_version)?;
         self.cluster.format = row.format_version;
+
         if !row.cluster.is_empty() {
             self.cluster.identity = Some(Identity {
                 id: ClusterId(row.cluster_id),
@@ -486,6 +461,7 @@ impl Machine {
                     .map_err(|_| InvalidRow::ServerDuidSeed)?,
             });
         }
+
         self.cluster.time = ClusterTime::from_millis(row.time_ms);
         self.cluster.unix_ms = row.unix_ms;
         self.sessions.epoch_counter = row.epoch_counter;
@@ -497,9 +473,11 @@ impl Machine {
         self.cluster.restoring = row.restoring;
         self.cluster.successor_since_unix_ms = row.successor_since_unix_ms;
         self.cluster.margins = Margins::from_row(row);
+
         if let Some(state) = &row.reservations {
             self.reservations.load_state(state)?;
         }
+
         let secret = row
             .reconfigure_secret
             .as_ref()
@@ -511,6 +489,14 @@ impl Machine {
         };
         Ok(())
     }
+}
+
+fn add_keys<K>(
+    keys: &mut Vec<RowKey>,
+    row_key: impl Fn(K) -> RowKey,
+    records: impl IntoIterator<Item = K>,
+) {
+    keys.extend(records.into_iter().map(row_key));
 }
 
 fn decode<M: Message + Default>(value: &[u8]) -> Result<M, prost::DecodeError> {

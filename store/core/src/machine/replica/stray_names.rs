@@ -1,7 +1,6 @@
 //! Identifies DNS records that a lost cluster left behind, for which the restored one has no rows.
 
 use super::Machine;
-use crate::machine::rules::held::held_at;
 use crate::machine::rules::names::is_unconfirmed;
 use leasehold_proto::time::ClusterTime;
 use leasehold_proto::types::Prefix;
@@ -36,23 +35,18 @@ impl Machine {
         fqdn: &str,
         is_owner: impl Fn(&[u8]) -> bool,
     ) -> bool {
-        let (cluster, prefix, row) = (
-            &self.cluster,
-            Prefix::address(address),
-            self.dns.get(&address),
-        );
+        let cluster = &self.cluster;
+        let prefix = Prefix::address(address);
+        let row = self.dns.get(&address);
         if row.is_some_and(|row| row.fqdn == fqdn) || self.registration(address).is_some() {
             return false;
         }
+
+        // Until the lost cluster's leases at this address are known or have run out, the record may
+        // belong to one.
         let is_accounted_for =
             !cluster.grants_are_held() && !cluster.is_closed_by_old_cluster(address, address);
-        let is_stale = match held_at(
-            cluster,
-            &self.sessions,
-            &self.leases,
-            &self.reservations,
-            prefix,
-        ) {
+        let is_stale = match self.held_lease(prefix) {
             Some(lease) => {
                 let name = lease.extra.as_ref().and_then(|extra| extra.name());
                 // Unless the store maintains its AAAA record, the client or an earlier server may have added one.
@@ -64,6 +58,7 @@ impl Machine {
             }
             None => is_accounted_for,
         };
+
         is_stale && self.publishes_names_for(prefix)
     }
 
@@ -71,6 +66,7 @@ impl Machine {
         let Some(network) = &self.cluster.network else {
             return false;
         };
+
         let mut pools = self.pools.overlapping(prefix.bits(), prefix.last_bits());
         let is_assignable =
             self.reservation(prefix).is_some() || pools.any(|pool| pool.offers(prefix));

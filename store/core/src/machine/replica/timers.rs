@@ -15,9 +15,11 @@ impl Machine {
     /// When the state machine next has work due. The leader must then propose a batch, even an empty one.
     #[must_use]
     pub fn next_due(&self) -> Option<ClusterTime> {
+        // Cluster time stops until the store is recovered.
         if self.is_rolled_back() {
             return None;
         }
+
         let has_ranges_left = self
             .sessions
             .iter()
@@ -32,6 +34,7 @@ impl Machine {
                 .chain(self.leases.earliest_timer())
                 .min()
         };
+
         let next_scan = if self.cluster.restoring {
             None
         } else {
@@ -39,6 +42,7 @@ impl Machine {
         };
         let next_confirmation =
             unconfirmed::next_due(&self.cluster, &self.leases, &self.reservations);
+
         [deadline, next_scan, next_confirmation]
             .into_iter()
             .flatten()
@@ -53,22 +57,8 @@ impl Machine {
             let Some((deadline, timer)) = self.pop_due() else {
                 return;
             };
-            let actual = match timer {
-                Timer::Session(epoch) => self.session_writer().next_session_timer(epoch),
-                Timer::Lease(prefix) => {
-                    lease_deadline(&self.cluster, &self.pools, &self.leases, prefix)
-                }
-                Timer::Free(prefix) => free_deadline(
-                    &self.cluster,
-                    &self.sessions,
-                    &self.pools,
-                    &self.leases,
-                    prefix,
-                ),
-                Timer::Registration(address) => {
-                    registrations::registration_deadline(&self.registrations, address.to_bits())
-                }
-            };
+
+            let actual = self.actual_deadline(timer);
             if actual > deadline {
                 // Stale timer. Requeue it even if the actual deadline has also passed, to preserve the order.
                 match timer {
@@ -77,6 +67,7 @@ impl Machine {
                 }
                 continue;
             }
+
             fired += match timer {
                 Timer::Session(epoch) => self.session_writer().session_due(epoch, out),
                 Timer::Lease(prefix) => self.lease_writer().lease_due(prefix, out).into(),
@@ -89,6 +80,26 @@ impl Machine {
         }
     }
 
+    /// When a timer is really due, according to its record.
+    fn actual_deadline(&mut self, timer: Timer) -> ClusterTime {
+        match timer {
+            Timer::Session(epoch) => self.session_writer().next_session_timer(epoch),
+            Timer::Lease(prefix) => {
+                lease_deadline(&self.cluster, &self.pools, &self.leases, prefix)
+            }
+            Timer::Free(prefix) => free_deadline(
+                &self.cluster,
+                &self.sessions,
+                &self.pools,
+                &self.leases,
+                prefix,
+            ),
+            Timer::Registration(address) => {
+                registrations::registration_deadline(&self.registrations, address.to_bits())
+            }
+        }
+    }
+
     /// Removes the earliest timer if it is due.
     fn pop_due(&mut self) -> Option<(ClusterTime, Timer)> {
         let now = self.cluster.time;
@@ -97,6 +108,7 @@ impl Machine {
             .first_due(now)
             .map(|(deadline, prefix)| (deadline, Timer::Lease(prefix)));
         let other = self.timers.first().filter(|(deadline, _)| *deadline <= now);
+
         let (deadline, timer) = of_lease.into_iter().chain(other).min()?;
         match timer {
             Timer::Lease(prefix) => self.leases.schedule(prefix, ClusterTime::NEVER),

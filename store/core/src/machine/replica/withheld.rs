@@ -72,6 +72,7 @@ impl Machine {
             offered.checked_sub(used.into())
         };
 
+        // In a large pool, count only some of the ranges and scale the result.
         let step = self
             .leases
             .of_pool(id)
