@@ -44,6 +44,7 @@ impl QueuedUpdate {
         })
     }
 
+    /// Fills in the fields of `update` that the record does not hold.
     fn complete(self, update: LeaseUpdate) -> LeaseUpdate {
         let requested = self.requested && self.kind == UpdateKind::Promise;
         LeaseUpdate {
@@ -55,14 +56,22 @@ impl QueuedUpdate {
     }
 }
 
+/// The events up to `index` may be acknowledged once the updates below `position` are in batches.
+struct Mark {
+    position: u64,
+    index: LogIndex,
+}
+
 pub(super) struct DirtyQueue {
     /// Position of the first entry. Positions start at 1, so that 0 can mean "not queued".
     first: u64,
     queue: VecDeque<QueuedUpdate>,
+    /// The number of entries that were not withdrawn.
     live: usize,
     /// The highest position that a pending reply depends on.
     awaited: u64,
-    marks: VecDeque<(u64, LogIndex)>,
+    /// In queue order.
+    marks: VecDeque<Mark>,
     pub(super) changed: Changed,
 }
 
@@ -155,8 +164,11 @@ impl DirtyQueue {
         let end = self.end();
         match self.marks.back_mut() {
             // Nothing became dirty since the last mark, so the later event replaces the earlier one.
-            Some((position, known)) if *position == end => *known = index,
-            _ => self.marks.push_back((end, index)),
+            Some(last) if last.position == end => last.index = index,
+            _ => self.marks.push_back(Mark {
+                position: end,
+                index,
+            }),
         }
     }
 
@@ -164,13 +176,12 @@ impl DirtyQueue {
     /// last call.
     pub(super) fn acknowledgeable(&mut self) -> Option<LogIndex> {
         self.skip_withdrawn();
+
         let mut passed = None;
-        while let Some((_, index)) = self
-            .marks
-            .front()
-            .filter(|(position, _)| *position <= self.first)
+        while let Some(mark) = self.marks.front()
+            && mark.position <= self.first
         {
-            passed = Some(*index);
+            passed = Some(mark.index);
             self.marks.pop_front();
         }
         passed
@@ -200,6 +211,7 @@ impl DirtyQueue {
             self.queue.pop_front();
             self.first += 1;
         }
+
         if self.queue.is_empty() {
             self.queue.shrink_to(CAPACITY_KEPT);
         }
@@ -218,11 +230,13 @@ impl DirtyQueue {
             return;
         };
         self.changed.add(record.prefix());
+
         let base_version = if kind == UpdateKind::Promise {
             LogIndex(0)
         } else {
             record.version()
         };
+
         match self.get_mut(record.dirty_at()) {
             // The store must receive the lease before its end.
             Some(queued) if queued.kind == UpdateKind::Promise && kind != UpdateKind::Promise => {
@@ -323,11 +337,14 @@ impl DirtyQueue {
     ) -> Option<LeaseUpdate> {
         let record = records.get_mut(entry.record)?;
         self.changed.add(record.prefix());
-        record.set_dirty_at(
-            entry
-                .following()
-                .map_or(0, |following| self.push(following)),
-        );
+
+        // A batch carries one update per lease, so a Release or Decline that follows is queued again.
+        let position = match entry.following() {
+            Some(following) => self.push(following),
+            None => 0,
+        };
+        record.set_dirty_at(position);
+
         Some(entry.complete(record.start_update(entry.kind, entry.with_extra)))
     }
 }

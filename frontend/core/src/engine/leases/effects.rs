@@ -35,6 +35,7 @@ pub(crate) struct ReplyEffects {
     commit_wait: Option<CommitWait>,
     /// The earliest autonomy deadline that the Reply depends on.
     deadline: Option<LocalTime>,
+    /// The address pool and the prefix pool from which a range is awaited.
     awaited: [Option<PoolId>; 2],
     skipped_pool: bool,
     grant_pending: bool,
@@ -91,10 +92,11 @@ impl ReplyEffects {
 
     /// Makes the Reply wait up to `wait` for the commit of the update at `position`.
     pub(super) fn await_commit(&mut self, epoch: Epoch, position: u64, wait: Duration) {
-        let before = self
-            .commit_wait
-            .map_or((0, Duration::ZERO), |wait| (wait.position, wait.wait));
-        let (position, wait) = (position.max(before.0), wait.max(before.1));
+        let (position, wait) = match self.commit_wait {
+            Some(earlier) => (position.max(earlier.position), wait.max(earlier.wait)),
+            None => (position, wait),
+        };
+
         self.commit_wait = Some(CommitWait {
             epoch,
             position,

@@ -42,6 +42,7 @@ pub(super) fn check_all(table: &LeaseTable, me: Epoch) -> Result<(), Violation> 
     if table.dirty().len() != dirty || table.dirty().records().count() != dirty {
         return Err(Violation::StrayUpdate);
     }
+
     for (id, pool) in table.ranges().pools() {
         if !table.ranges().assigns_only_from_own(id, me) {
             return Err(Violation::ForeignRange(id));
@@ -50,6 +51,7 @@ pub(super) fn check_all(table: &LeaseTable, me: Epoch) -> Result<(), Violation> 
             return Err(Violation::WrongTotals(id));
         }
     }
+
     Ok(())
 }
 
@@ -96,6 +98,7 @@ impl Checker {
         let end = table.records().end();
         let from = if self.next < end { self.next } else { 0 };
         self.next = from.saturating_add(RECORDS_PER_STEP).min(end);
+
         for at in from..self.next {
             if let Some(record) = table.records().get(at)
                 && let Err(violation) = check_record(table, at, record)

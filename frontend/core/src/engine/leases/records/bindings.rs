@@ -103,6 +103,7 @@ impl Records {
         let Some(line) = ia.line else {
             return self.clients.counts(&self.slab, self.client_of(ia));
         };
+
         let mut counts = None::<LeaseCounts>;
         for record in self.on_line(line) {
             counts.get_or_insert_default().count(record.category());

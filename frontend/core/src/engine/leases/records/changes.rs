@@ -9,7 +9,6 @@ use leasehold_model::identity::Identity;
 use leasehold_proto::lease::{
     Confirmation, Lease, LeaseExtra, LeaseState, LeaseUpdate, UpdateKind,
 };
-use leasehold_proto::sabotage::{Mechanism, is_off};
 use leasehold_proto::time::ClusterTime;
 use leasehold_proto::types::{BindingKey, LogIndex, PoolId, Prefix};
 
@@ -31,13 +30,11 @@ impl Records {
         };
         self.set_usage(at, LeaseUse::New);
         self.set_extra(at, new.extra);
+
         let load = self.load;
         if let Some(record) = self.slab.get_mut(at) {
             record.pool = new.pool;
-            // Acknowledgements of the previous assignment do not carry over.
-            if !is_off(Mechanism::AckPerAssignment) {
-                record.acked_until.set(ClusterTime::ZERO);
-            }
+            record.clear_acknowledgement();
             record.created = LogIndex(0);
             record.promises_in_flight = 0;
             record.valid_until.set(new.promise.valid_until);
@@ -94,6 +91,7 @@ impl Records {
         let Some(record) = self.slab.get_mut(at) else {
             return;
         };
+
         record.pool = lease.pool;
         record.valid_until.set(lease.valid_until);
         record.acked_until.set(lease.acked_until);
@@ -105,6 +103,7 @@ impl Records {
         record.store_state = lease.state;
         record.since.set(lease.state_since);
         record.load = load;
+
         self.set_confirmation(at, lease.confirmation);
         if lease.is_renewed() {
             self.set_usage(at, LeaseUse::Renewed);
@@ -141,10 +140,12 @@ impl Records {
         let Some(record) = self.slab.get_mut(at) else {
             return;
         };
+
         record.pool = lease.pool;
         record.version = lease.version;
         record.store_state = lease.state;
         record.acked_until.set(lease.acked_until);
+
         match lease.state {
             // The promise started a new assignment, so earlier acknowledgements do not carry over.
             LeaseState::Free => {
@@ -194,6 +195,7 @@ impl Records {
         let Some(record) = self.slab.get_mut(at) else {
             return false;
         };
+
         record.in_flight = record.in_flight.saturating_sub(1);
         if is_same_client && kind == UpdateKind::Promise {
             record.promises_in_flight = record.promises_in_flight.saturating_sub(1);
@@ -217,9 +219,11 @@ impl Records {
         if self.confirm(at).is_some_and(|known| known > index) {
             return false;
         }
+
         if with_extra && update.extra.is_some() && !self.is_from_former_line(at, update) {
             self.set_extra(at, update.extra.as_ref());
         }
+
         let Some(record) = self.slab.get_mut(at) else {
             return true;
         };
@@ -240,7 +244,8 @@ impl Records {
         true
     }
 
-    /// The store accepts such an update, but keeps the line that was heard last.
+    /// Whether the update is from another line than the record, which has been heard since. The store accepts such an
+    /// update, but keeps the line that was heard last.
     fn is_from_former_line(&self, at: u32, update: &LeaseUpdate) -> bool {
         self.slab.get(at).is_some_and(|record| {
             update.client_last_contact < record.contact.get()
@@ -256,10 +261,9 @@ impl Records {
         let Some(record) = self.slab.get(at) else {
             return;
         };
-        let (state, is_decided) = (
-            record.store_state,
-            record.dirty_at == 0 && record.promises_in_flight == 0,
-        );
+
+        let state = record.store_state;
+        let is_decided = record.dirty_at == 0 && record.promises_in_flight == 0;
         if is_decided {
             self.set_state(at, state);
         }
@@ -276,6 +280,7 @@ impl Records {
         if known.is_some_and(|at| self.binding_of(at) != Some(&update.binding)) {
             return false;
         }
+
         let is_new = known.is_none();
         let at = known.unwrap_or_else(|| {
             self.insert(
@@ -285,24 +290,23 @@ impl Records {
                 LeaseState::Active,
             )
         });
-        if self
-            .slab
-            .get(at)
-            .is_none_or(|record| record.version > index)
-        {
+
+        let Some(record) = self.slab.get(at) else {
+            return false;
+        };
+        // The record already includes this adoption, and possibly later changes.
+        if record.version > index {
             return false;
         }
-        if self
-            .slab
-            .get(at)
-            .is_some_and(|record| record.state.is_revivable())
-        {
+
+        if record.state.is_revivable() {
             self.set_state(at, LeaseState::Active);
         }
         if is_new {
             self.set_extra(at, update.extra.as_ref());
         }
         self.confirm(at);
+
         let Some(record) = self.slab.get_mut(at) else {
             return false;
         };
@@ -376,10 +380,13 @@ impl Records {
         if self.binding_of(at) == Some(binding) {
             return self.set_state(at, state);
         }
+
         self.unlink(at);
         if let Some(record) = self.slab.get_mut(at) {
             record.binding = binding.clone();
-            (record.state, record.usage, record.promises_in_flight) = (state, LeaseUse::New, 0);
+            record.state = state;
+            record.usage = LeaseUse::New;
+            record.promises_in_flight = 0;
         }
         self.link(at);
         self.index_line(at);
@@ -417,21 +424,27 @@ impl Records {
         }
     }
 
+    /// Sets a record's state and usage, and keeps the indexes and counts consistent with them.
     fn set_category(&mut self, at: u32, state: LeaseState, usage: LeaseUse) {
         let before = self.slab.get(at).map(Record::category);
         let Some(before) = before.filter(|old| (old.state, old.usage) != (state, usage)) else {
             return;
         };
+
+        // The client index and the link counts distinguish only between Free records and others.
         let is_relinked = (before.state == LeaseState::Free) != (state == LeaseState::Free);
         if is_relinked {
             self.unlink(at);
         } else {
             self.uncount_at_port(at);
         }
+
         let Some(record) = self.slab.get_mut(at) else {
             return;
         };
-        (record.state, record.usage) = (state, usage);
+        record.state = state;
+        record.usage = usage;
+
         if is_relinked {
             self.link(at);
         } else {
@@ -454,6 +467,7 @@ impl Records {
         {
             return false;
         }
+
         self.uncount_at_port(at);
         if let Some(record) = self.slab.get_mut(at) {
             record.extra = extra.map(|extra| self.extras.pack(extra));

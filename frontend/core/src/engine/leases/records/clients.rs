@@ -202,6 +202,7 @@ impl Clients {
         if let Some(large) = self.large_mut(client) {
             return large.insert(at, record);
         }
+
         self.small.insert(hash, at);
         if self.small(slab, client).count() > SMALL_MAX {
             let mut large = Box::new(LargeClient::new(&record.binding, hash));
@@ -222,7 +223,10 @@ impl Clients {
         else {
             return self.small.remove(hash, at);
         };
+
         large.get_mut().remove(at, record);
+
+        // Move the remaining records back, oldest first, so that they keep their order.
         if large.get().sequence.len() <= SMALL_MAX / 2 {
             let mut records = Vec::from_iter(large.remove().0.sequence);
             records.sort_unstable_by_key(|(_, number)| *number);

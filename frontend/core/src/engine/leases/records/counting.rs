@@ -28,6 +28,7 @@ impl Records {
         let Some(from) = self.ports.counted_to() else {
             return;
         };
+
         let end = self.slab.end();
         let to = from.saturating_add(budget).min(end);
         self.ports.mark_counted(to, end);
@@ -67,6 +68,7 @@ impl Records {
         let Some(record) = self.slab.get(at).filter(|r| r.state != LeaseState::Free) else {
             return;
         };
+
         let Some(extra) = record.extra() else { return };
         extra.with_relay(|relay| {
             self.ports.change(record.binding.link, relay, |leases| {

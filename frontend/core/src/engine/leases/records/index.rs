@@ -51,6 +51,8 @@ impl Shard {
             self.grow();
         }
         self.len += 1;
+
+        // Shift the following entries to the right, up to the next gap.
         let start = self.start(entry.tag);
         for next in &mut self.entries[start..] {
             entry = std::mem::replace(next, entry);
@@ -72,6 +74,7 @@ impl Shard {
     fn grow(&mut self) {
         self.width += self.width / 4 + 8;
         let old = std::mem::replace(&mut self.entries, vec![GAP; self.width]);
+
         let mut position = 0;
         for entry in old.into_iter().filter(|entry| *entry != GAP) {
             position = position.max(self.home(entry.tag));
@@ -91,6 +94,8 @@ impl Shard {
         let Some(offset) = same_tag.position(|other| *other == entry) else {
             return;
         };
+
+        // Shift displaced entries back, because a search would stop at a gap before them.
         let mut gap = start + offset;
         while let Some(&next) = self.entries.get(gap + 1)
             && next != GAP

@@ -49,9 +49,11 @@ impl Lines {
         if old == key {
             return;
         }
+
         if let Some(old) = old {
             self.records.remove(&(old, at));
         }
+
         self.records.extend(key.map(|key| (key, at)));
         self.keys.resize(self.keys.len().max(at as usize + 1), None);
         self.keys[at as usize] = key;
@@ -133,16 +135,13 @@ impl Records {
 
     fn line_of(&self, record: &Record) -> Option<LineKey> {
         let setting = self.lines.settings.get(&record.binding.link)?;
-        let line_of = |relay: Option<RelayData<'_>>| {
-            setting.line_of_lease(relay, record.binding.duid.as_bytes())
-        };
+        let duid = record.binding.duid.as_bytes();
+
         let relayed = record
             .extra()
-            .and_then(|extra| extra.with_relay(|relay| line_of(Some(relay))));
-        Some(self.line_key(
-            record.binding.link,
-            &relayed.unwrap_or_else(|| line_of(None))?,
-        ))
+            .and_then(|extra| extra.with_relay(|relay| setting.line_of_lease(Some(relay), duid)));
+        let line = relayed.unwrap_or_else(|| setting.line_of_lease(None, duid))?;
+        Some(self.line_key(record.binding.link, &line))
     }
 
     fn line_key(&self, link: LinkId, line: &Line) -> LineKey {
@@ -208,6 +207,7 @@ impl Records {
     ) -> ClientLine {
         let duid = router.duid;
         let LineKey { value, scope } = self.line_key(link, line);
+
         // With redundant relays, the client's lease shows the relay that forwarded its message last.
         let mut recorded_scope = scope;
         let client = ClientRef {
@@ -233,6 +233,7 @@ impl Records {
                 recorded_scope = key.scope;
             }
         }
+
         let scopes = [scope, recorded_scope, ANY_SCOPE];
         let mut line = ClientLine {
             value,
@@ -258,7 +259,8 @@ impl Records {
                 continue;
             }
 
-            // An earlier router's free or reserved lease says nothing: the current one may be recorded behind the other relay.
+            // An earlier router's free or reserved lease does not settle it, because the current router's lease may be
+            // recorded behind the other relay.
             for record in self
                 .on_line(line)
                 .filter(|record| record.binding.kind == kind)
@@ -308,6 +310,7 @@ impl Records {
             let has_lease = self
                 .held(ia)
                 .any(|record| record.state() == LeaseState::Active && is_usable(record.prefix()));
+
             let is_available = |record: &&Record| {
                 let binding = &record.binding;
                 // An IA of this message with the same IAID has the better claim.
@@ -318,6 +321,7 @@ impl Records {
                     && (!has_lease || is_listed(iaid, record.prefix()))
                     && line.predecessors.iter().all(|(_, taken)| taken != binding)
             };
+
             let rank = |record: &&Record| {
                 let is_active = record.state() == LeaseState::Active;
                 (
@@ -328,6 +332,7 @@ impl Records {
                     record.valid_until(),
                 )
             };
+
             if let Some(best) = on_line
                 .iter()
                 .filter_map(|at| self.slab.get(*at))
@@ -348,11 +353,13 @@ impl Records {
         let Some(key) = self.lines.key_of(at) else {
             return is_own;
         };
+
         let is_predecessor = || {
             line.predecessors
                 .iter()
                 .any(|(heir, of)| *heir == ia.iaid && of == binding)
         };
+
         key.value == line.value
             && line.scopes.contains(&key.scope)
             && binding.kind == ia.kind

@@ -86,11 +86,13 @@ impl Records {
     pub(super) fn clear_leases(&mut self) {
         let empty = Self::new(self.key);
         let mut old = std::mem::replace(self, empty);
+
         self.ports.set_kinds(old.ports.kinds(), 0);
         self.lines = old.lines.emptied();
         self.registered = std::mem::take(&mut old.registered);
         self.reservations = std::mem::take(&mut old.reservations);
         self.to_free = std::mem::take(&mut old.to_free);
+
         if old.len() > 0 {
             self.to_free.push(old);
         }

@@ -139,6 +139,7 @@ impl Ports {
         if !self.kinds.any() {
             return false;
         }
+
         let ids = self.ids(link, relay);
         let reaches = |id: Option<u64>, max: u32| {
             id.is_some_and(|id| self.leases(id).fills_port(limit_correction.apply(max)))
@@ -161,44 +162,31 @@ impl Ports {
             return PortIds::default();
         };
         let levels = chain.levels();
-        let id = |kind: u8, write: &dyn Fn(&mut SipHasher13)| {
-            let mut hash = self.key.port(kind, link);
-            write(&mut hash);
-            hash.finish()
-        };
-        let link_layer = || {
-            chain
-                .client_link_layer()
-                .map(|value| id(1, &|hash| write_bytes(hash, value)))
-        };
-        let interface_id = || {
-            let path = path_to_port(levels)?;
-            Some(id(2, &|hash| write_path(hash, path)))
-        };
-        let remote_id = || {
-            levels
-                .iter()
-                .rev()
-                .find_map(|l| l.remote_id)
-                .map(|value| id(3, &|hash| write_bytes(hash, value)))
-        };
-        PortIds {
-            link_layer: if self.kinds.link_layer {
-                link_layer()
-            } else {
-                None
-            },
-            interface_id: if self.kinds.interface_id {
-                interface_id()
-            } else {
-                None
-            },
-            remote_id: if self.kinds.remote_id {
-                remote_id()
-            } else {
-                None
-            },
+
+        let mut ids = PortIds::default();
+        if self.kinds.link_layer
+            && let Some(address) = chain.client_link_layer()
+        {
+            ids.link_layer = Some(self.id(1, link, |hash| write_bytes(hash, address)));
         }
+        if self.kinds.interface_id
+            && let Some(path) = path_to_port(levels)
+        {
+            ids.interface_id = Some(self.id(2, link, |hash| write_path(hash, path)));
+        }
+        if self.kinds.remote_id
+            && let Some(remote_id) = levels.iter().rev().find_map(|level| level.remote_id)
+        {
+            ids.remote_id = Some(self.id(3, link, |hash| write_bytes(hash, remote_id)));
+        }
+        ids
+    }
+
+    /// Hashes the identifier that `write` supplies. `kind` keeps equal identifiers of different kinds apart.
+    fn id(&self, kind: u8, link: LinkId, write: impl FnOnce(&mut SipHasher13)) -> u64 {
+        let mut hash = self.key.port(kind, link);
+        write(&mut hash);
+        hash.finish()
     }
 }
 

@@ -134,12 +134,11 @@ impl Records {
 
     /// R11: the confirmation of the reservation of this address or prefix, or else of its lease.
     pub(crate) fn confirmation_of(&self, prefix: Prefix) -> Confirmation {
-        let reserved = self
-            .reservations
-            .get(prefix)
-            .map(|reservation| reservation.confirmation);
-        reserved
-            .or_else(|| Some(self.of(prefix)?.confirmation()))
+        if let Some(reservation) = self.reservations.get(prefix) {
+            return reservation.confirmation;
+        }
+        self.of(prefix)
+            .map(Record::confirmation)
             .unwrap_or_default()
     }
 

@@ -218,6 +218,13 @@ impl Record {
         self.contact.set(contact);
     }
 
+    /// R2: the time that the store acknowledged for one assignment must not lengthen the next one.
+    pub(super) fn clear_acknowledgement(&mut self) {
+        if !is_off(Mechanism::AckPerAssignment) {
+            self.acked_until.set(ClusterTime::ZERO);
+        }
+    }
+
     pub(in crate::engine::leases) fn set_contact(&mut self, contact: ClusterTime) {
         self.contact.set(contact);
     }
@@ -282,10 +289,15 @@ impl Record {
     /// R2: whether the client has released the lease here, and this session has yet to read its end. The store cannot
     /// free it before it has this session's next promise.
     pub(in crate::engine::leases) fn is_release_unreported(&self) -> bool {
-        let is_unread = !self.is_synced() && !self.store_state.awaits_freeing();
         self.state == LeaseState::Released
             && self.usage != LeaseUse::Refused
-            && (is_unread || is_off(Mechanism::ReturnBeforeEnd))
+            && self.is_end_unread()
+    }
+
+    /// Whether an update is pending, and the store's record, as last read, has not ended.
+    fn is_end_unread(&self) -> bool {
+        (!self.is_synced() && !self.store_state.awaits_freeing())
+            || is_off(Mechanism::ReturnBeforeEnd)
     }
 
     /// See [`LeaseExtra::first_binding`].

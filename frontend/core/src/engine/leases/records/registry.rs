@@ -26,13 +26,12 @@ pub(in crate::engine::leases) struct Entry {
 
 impl Entry {
     fn update(&self, address: u128) -> RegistrationUpdate {
-        let (link, duid, extra) = (self.link, self.duid.clone(), self.extra.clone());
         RegistrationUpdate {
             address,
-            link,
-            duid,
+            link: self.link,
+            duid: self.duid.clone(),
             valid_until: self.valid_until,
-            extra,
+            extra: self.extra.clone(),
         }
     }
 }
@@ -93,7 +92,9 @@ impl Registry {
             self.remove(address);
             return;
         }
-        let (link, duid) = (entry.link, entry.duid.clone());
+
+        let link = entry.link;
+        let duid = entry.duid.clone();
         self.put(&RegistrationUpdate {
             address,
             link,
@@ -152,10 +153,13 @@ impl Registry {
             let Some(entry) = self.by_address.get_mut(&address) else {
                 continue;
             };
-            (entry.is_dirty, entry.is_confirmed) = (false, true);
+
+            entry.is_dirty = false;
+            entry.is_confirmed = true;
             updates.push(entry.update(address));
             entry.extra = None;
             self.changed.add(Prefix::address(address));
+
             if entry.valid_until == ClusterTime::ZERO {
                 self.remove(address);
             }
@@ -180,6 +184,7 @@ impl Registry {
         let version = self
             .remove(update.address)
             .map_or(LogIndex(0), |entry| entry.version);
+
         self.dirty.insert((self.last_seen, update.address));
         self.changed.add(Prefix::address(update.address));
         self.insert(
@@ -199,29 +204,25 @@ impl Registry {
 
     /// Applies the store's record of an address.
     pub(in crate::engine::leases) fn apply(&mut self, registration: &Registration) {
+        // An unreported change wins over the store's record, and so does a later version.
         if let Some(entry) = self.by_address.get_mut(&registration.address)
             && (entry.is_dirty || entry.version > registration.version)
         {
             entry.is_confirmed = true;
             return;
         }
+
         self.remove(registration.address);
         if !registration.has_ended() {
-            let Registration {
-                link,
-                valid_until,
-                version,
-                ..
-            } = *registration;
-            let duid = registration.duid.clone();
-            let last_seen = version.0;
+            let last_seen = registration.version.0;
             self.last_seen = self.last_seen.max(last_seen);
+
             let entry = Entry {
-                link,
-                duid,
-                valid_until,
+                link: registration.link,
+                duid: registration.duid.clone(),
+                valid_until: registration.valid_until,
                 last_seen,
-                version,
+                version: registration.version,
                 is_dirty: false,
                 extra: None,
                 is_confirmed: true,

@@ -63,6 +63,7 @@ impl Reservations {
         !self.by_prefix.is_empty() && self.search(prefix)
     }
 
+    /// Whether a reservation starts within `prefix` or encloses it.
     fn search(&self, prefix: Prefix) -> bool {
         let next = self.by_prefix.iter_from(Bound::Included(&prefix)).next();
         next.is_some_and(|entry| entry.prefix.bits() <= prefix.last_bits())

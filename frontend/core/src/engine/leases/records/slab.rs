@@ -35,6 +35,7 @@ impl<T> Slab<T> {
             at < NONE,
             "2^32 leases do not fit into the memory of one machine"
         );
+
         match self.chunks.last_mut() {
             Some(last) if last.len() < CHUNK_LEN => last.push(None),
             last => {

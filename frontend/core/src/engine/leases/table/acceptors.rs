@@ -16,6 +16,7 @@ fn fixed_acceptor(reservation: &Reservation) -> Option<Acceptor<'_>> {
         .extra
         .as_ref()
         .filter(|extra| extra.reconfigure() && extra.relay().is_some())?;
+
     Some(Acceptor {
         prefix: lease.prefix,
         pool: lease.pool,
@@ -37,11 +38,13 @@ impl LeaseTable {
         if let Some(at) = at.checked_sub(self.records.end()) {
             return fixed_acceptor(self.records.reservations.at(at)?);
         }
+
         let record: &Record = self.records.get(at)?;
         let extra = record.extra().filter(|extra| extra.reconfigure())?;
         if record.state() != LeaseState::Active {
             return None;
         }
+
         Some(Acceptor {
             prefix: record.prefix(),
             pool: record.pool(),

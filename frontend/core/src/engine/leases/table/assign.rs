@@ -19,17 +19,22 @@ impl LeaseTable {
         binding: &BindingKey,
         new: NewAssignment<'_>,
     ) -> u32 {
-        let (pool, ack_until, with_extra) = (new.pool, new.promise.ack_until, new.extra.is_some());
+        let pool = new.pool;
+        let ack_until = new.promise.ack_until;
+        let with_extra = new.extra.is_some();
+
         let before = self.records.vacancy(prefix);
         let known = self.records.find(prefix);
         if let Some(at) = known {
             self.dirty.withdraw(&mut self.records, at);
         }
         let at = self.records.start_assignment(known, prefix, binding, new);
+
         self.ranges.set(pool, prefix, before, Vacancy::Taken);
         if let Some(ranges) = self.ranges.pool_mut(pool) {
             ranges.demand.created(now);
         }
+
         self.dirty.enqueue(
             &mut self.records,
             at,
@@ -45,6 +50,7 @@ impl LeaseTable {
         let Some(record) = self.records.get(at) else {
             return;
         };
+
         let extra = LeaseExtra::with_first_binding(
             record.extra().map(StoredExtra::unpack),
             record.origin(),
@@ -65,9 +71,11 @@ impl LeaseTable {
         record.extend(promise, contact);
         let first_binding = record.first_binding();
         self.records.set_state(at, LeaseState::Active);
+
         let extra =
             extra.and_then(|extra| LeaseExtra::with_first_binding(Some(extra), first_binding));
         let has_changed = extra.is_some_and(|extra| self.records.set_extra(at, Some(&extra)));
+
         // The store may have the lease under any client of the line, and recognises it by its first binding.
         let with_extra = has_changed || first_binding != 0;
         self.dirty.enqueue(

@@ -24,6 +24,7 @@ impl LeaseTable {
             .apply(now, range, session.epoch(), session.is_loaded())
         {
             self.mark_registered_slots(range.range);
+
             // One entry may grant dozens of ranges. Notify once, so that waiting messages are rechecked only once.
             let granted = Notification::RangeGranted(range.range.pool);
             if notifications.last() != Some(&granted) {
@@ -45,6 +46,7 @@ impl LeaseTable {
         let Some(now) = session.cluster_time_at_most(now) else {
             return;
         };
+
         let records = &self.records;
         self.ranges
             .release_kept(now, budget, &|prefix| records.vacancy(prefix));

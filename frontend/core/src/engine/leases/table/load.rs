@@ -21,6 +21,7 @@ impl LeaseTable {
     /// Drops the leases and ranges of a session that has ended, and requeues its unanswered registrations.
     pub(in crate::engine::leases) fn reset(&mut self, session: &Session) {
         self.records.clear_leases();
+
         // Newest first, so that the latest update for an address wins.
         for update in session
             .in_flight()
@@ -29,6 +30,7 @@ impl LeaseTable {
         {
             self.records.registered.requeue(update);
         }
+
         self.dirty.clear();
         self.ranges
             .reset(self.network.pools_with_special_addresses());
@@ -41,7 +43,8 @@ impl LeaseTable {
     }
 
     pub(in crate::engine::leases) fn start_load(&mut self) {
-        (self.is_reload, self.sweep_from) = (self.records.len() > 0, None);
+        self.is_reload = self.records.len() > 0;
+        self.sweep_from = None;
         self.records.start_load();
         self.ranges.start_load();
     }
@@ -72,8 +75,10 @@ impl LeaseTable {
             || self.records.is_indexing_lines()
     }
 
+    /// Drops some of the records that the last load did not confirm.
     fn sweep(&mut self) {
         let Some(from) = self.sweep_from else { return };
+
         let end = self.records.end();
         let to = from.saturating_add(SWEEP_BUDGET).min(end);
         for at in from..to {
@@ -98,6 +103,7 @@ impl LeaseTable {
         let Some(cluster_now) = session.cluster_time_at_most(now) else {
             return;
         };
+
         for at in indexes {
             let is_obsolete = self.records.get(at).is_some_and(|record| {
                 record.is_synced()

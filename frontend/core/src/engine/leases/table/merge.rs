@@ -16,14 +16,18 @@ impl LeaseTable {
             Some(at) => self.merge(session, at, lease),
             None => self.records.add(lease),
         }
+
         // The store may not have moved this lease to its successor pool yet.
         if let Some(at) = self.records.find(lease.prefix) {
             self.move_to_successor(at);
         }
+
         self.sync_vacancy(lease.prefix, before);
     }
 
-    /// If the other client's lease arrives before ours is reported, the store never sees the conflict. It then
+    /// Merges the store's lease into the record at `at`.
+    ///
+    /// If another client's lease arrives before ours is reported, the store never sees the conflict. It then
     /// appears in `leasehold_frontend_conflicts_total` but not in `leasehold conflicts`.
     fn merge(&mut self, session: &Session, at: u32, lease: &Lease) {
         let Some(known) = self
@@ -33,6 +37,7 @@ impl LeaseTable {
         else {
             return;
         };
+
         let is_same_client = self.records.binding_of(at) == Some(&lease.binding);
         if self.dirty.has_pending_promise(&self.records, at) {
             if lease.state == LeaseState::Free || self.records.continues_assignment(at, lease) {
@@ -40,13 +45,15 @@ impl LeaseTable {
                     is_same_client && !self.dirty.has_unreported_extra(&self.records, at);
                 return self.records.merge_keeping_promise(at, lease, with_extra);
             }
+
             // R8: the lease committed first wins.
             self.counts.conflicts += 1;
         } else if is_same_client
             && self.dirty.has_pending_end(&self.records, at)
             && self.is_ended_locally(at)
         {
-            // This session's Release or Decline is pending, and it has seen no extension since.
+            // This session's pending Release or Decline stands, unless another session has extended the lease since
+            // or the store has freed it.
             let is_newer = lease.version > known;
             let is_extended_by_other =
                 is_newer && lease.state == LeaseState::Active && lease.epoch != session.epoch();
@@ -54,6 +61,7 @@ impl LeaseTable {
                 return self.records.merge_keeping_end(at, lease);
             }
         }
+
         self.dirty.withdraw(&mut self.records, at);
         self.records.replace(at, lease);
     }
@@ -96,6 +104,7 @@ impl LeaseTable {
         else {
             return;
         };
+
         // Keep the record during a load, because an older version of it may still arrive.
         if record.is_synced() && session.is_loaded() && record.version() <= as_of {
             self.drop_record(at);

@@ -135,6 +135,7 @@ impl LeaseTable {
         let Some(prefix) = self.records.get(at).map(Record::prefix) else {
             return;
         };
+
         let before = self.records.vacancy(prefix);
         self.dirty.withdraw(&mut self.records, at);
         self.records.remove(at);
@@ -175,6 +176,7 @@ impl LeaseTable {
             .take(MARKED_MAX)
             .map(|slot| (slot, self.records.vacancy(slot)))
             .collect();
+
         change(&mut self.records.reservations);
         for (slot, vacancy) in before {
             self.sync_vacancy(slot, vacancy);

@@ -19,6 +19,8 @@ impl LeaseTable {
         if let Decision::Refused(reason) = decision {
             *self.counts.refused.entry(reason).or_default() += 1;
         }
+
+        // An adoption is not a promise, so no record changes unless the store accepts it.
         if update.kind == UpdateKind::Adopt {
             if let Decision::Accepted(index) = decision {
                 self.counts.adopted += 1;
@@ -29,12 +31,14 @@ impl LeaseTable {
             }
             return;
         }
+
         let Some(at) = self.records.find(update.prefix) else {
             return;
         };
         if !self.records.finish_update(at, update.kind, &update.binding) {
             return;
         }
+
         let before = self.records.vacancy(update.prefix);
         match decision {
             Decision::Accepted(index) => self.on_accepted(session, at, update, index),
@@ -61,13 +65,16 @@ impl LeaseTable {
             // The lease's queued updates depend on the refused promise.
             self.dirty.withdraw(&mut self.records, at);
         }
+
         let Some(record) = self.records.get(at) else {
             return;
         };
         if record.has_promise_in_flight() {
             return;
         }
+
         if record.version().0 > 0 {
+            // The store has a record of the address.
             self.records.revert_state(at);
         } else if reason == UpdateRefusal::OtherClient {
             // The other client's record follows in the stream. Until then the address must not be assigned, and the

@@ -46,41 +46,41 @@ impl LeaseTable {
                 .push(RegistrationOutcome::Leased, address, link);
             return Err(NoRegistration::Leased);
         }
+
         let duid = Duid::new(duid).map_err(|_| NoRegistration::Unavailable)?;
         let known = self.records.registered.get(address);
         let is_active = known.is_some_and(|entry| entry.valid_until > ClusterTime::ZERO);
         let is_same_client =
             known.is_some_and(|entry| entry.duid == duid && entry.link == link) && is_active;
-        let valid_until = now.after_lifetime(valid);
-        if valid == Lifetime::ZERO && !is_same_client {
-            // There is no registration to end. For the client the result is the same.
-            return Ok(());
-        }
+
+        // A zero lifetime ends the client's registration. If it has none, the result is the same for the client.
         if valid == Lifetime::ZERO {
-            self.change_registration(address, |registered| registered.end(address));
+            if is_same_client {
+                self.change_registration(address, |registered| registered.end(address));
+            }
             return Ok(());
         }
-        let is_other_client =
+
+        // Refreshes are not logged.
+        let is_taken_over =
             known.is_some_and(|entry| entry.duid != duid && entry.valid_until > now);
-        match (is_other_client, is_same_client) {
-            (true, _) => self
-                .registration_log
-                .push(RegistrationOutcome::TakenOver, address, link),
-            (false, false) => {
-                self.registration_log
-                    .push(RegistrationOutcome::Registered, address, link)
-            }
-            // Refreshes are not logged.
-            (false, true) => {}
+        if is_taken_over {
+            self.registration_log
+                .push(RegistrationOutcome::TakenOver, address, link);
+        } else if !is_same_client {
+            self.registration_log
+                .push(RegistrationOutcome::Registered, address, link);
         }
+
         if !is_same_client {
             self.make_room_for_registration(link, limits, &duid)?;
         }
+
         let update = RegistrationUpdate {
             address,
             link,
             duid,
-            valid_until,
+            valid_until: now.after_lifetime(valid),
             extra,
         };
         self.change_registration(address, |registered| registered.put(&update));
@@ -107,6 +107,7 @@ impl LeaseTable {
         } else {
             return Ok(());
         };
+
         let oldest = oldest.ok_or(NoRegistration::TooMany)?;
         self.change_registration(oldest, |registered| registered.end(oldest));
         Ok(())
@@ -139,10 +140,9 @@ impl LeaseTable {
         let Some((first, last)) = pool.geometry.slots_of(range.index) else {
             return;
         };
-        let (first, last) = (
-            pool.geometry.prefix_at(first).bits(),
-            pool.geometry.prefix_at(last).bits(),
-        );
+
+        let first = pool.geometry.prefix_at(first).bits();
+        let last = pool.geometry.prefix_at(last).bits();
         for address in self.records.registered.between(first, last) {
             self.ranges.set(
                 range.pool,
@@ -169,6 +169,7 @@ impl LeaseTable {
                 Prefix::containing(address, u32::from(pool.geometry.length_bits())).ok()
             });
         let records = std::iter::once(Prefix::address(address)).chain(delegated);
+
         let is_leased = |at: &u32| {
             self.records
                 .get(*at)

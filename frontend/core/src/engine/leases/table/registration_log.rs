@@ -35,15 +35,14 @@ pub(crate) struct RegistrationLog {
 
 impl RegistrationLog {
     pub(crate) fn push(&mut self, outcome: RegistrationOutcome, address: u128, link: LinkId) {
-        let RegistrationLog { entries, dropped } = self;
-        if entries.len() < ENTRIES_MAX {
-            entries.push(RegistrationLogEntry {
+        if self.entries.len() < ENTRIES_MAX {
+            self.entries.push(RegistrationLogEntry {
                 outcome,
                 address,
                 link,
             });
         } else {
-            *dropped += 1;
+            self.dropped += 1;
         }
     }
 

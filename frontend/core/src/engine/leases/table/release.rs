@@ -33,6 +33,7 @@ impl LeaseTable {
             prefix,
             UpdateKind::Release,
         );
+
         if was_active
             && has_ended
             && let Some(at) = self.records.find(prefix)
@@ -56,12 +57,14 @@ impl LeaseTable {
         let limit = self.network.limits_of(ia).declines_per_client;
         let contact = session.cluster_time_at_most(now);
         let is_held = self.records.last_contact(ia, prefix).is_some();
+
         if is_held
             && let Some(pool) = self.network.pool_of(prefix)
             && let Some(ranges) = self.ranges.pool_in_demand(pool.id)
         {
             ranges.demand.record_decline();
         }
+
         if is_held
             && self
                 .records
@@ -75,6 +78,7 @@ impl LeaseTable {
             }
             return has_ended;
         }
+
         self.end(session, contact, ia, prefix, UpdateKind::Decline)
     }
 
@@ -93,23 +97,16 @@ impl LeaseTable {
             .filter(|r| r.state() == LeaseState::Active && r.is_bound_to(ia));
         let is_settled = |r: &&Record| r.usage() == LeaseUse::Renewed && used.contains(&r.prefix());
         let mut unsettled = active.filter(|r| !is_settled(r)).map(Record::prefix);
+
         // Fast path for nearly every renewal.
         let Some(first) = unsettled.next() else {
             return;
         };
         let changing: SmallVec<[Prefix; 2]> = std::iter::once(first).chain(unsettled).collect();
-        // The renewal says nothing about a lease whose Reply may have reached the client after the renewal was sent.
-        let round_trip = session.round_trip_max();
-        let is_old = |contact| {
-            session
-                .cluster_time_at_most(now)
-                .is_some_and(|now| now > contact + round_trip)
-        };
+
         for prefix in changing {
             if !used.contains(&prefix) {
-                if self.records.of(prefix).is_some_and(|r| is_old(r.contact()))
-                    && !is_off(Mechanism::UnusedReleased)
-                {
+                if self.is_proven_unused(session, now, prefix) {
                     // The last contact stays, so that a returning client gets the lease that it used.
                     self.end(session, None, ia, prefix, UpdateKind::Release);
                 }
@@ -119,6 +116,18 @@ impl LeaseTable {
         }
     }
 
+    /// R9: whether a renewal that omits this lease shows that the client does not use it. It shows nothing if the
+    /// lease's Reply may have reached the client after the renewal was sent.
+    fn is_proven_unused(&self, session: &Session, now: LocalTime, prefix: Prefix) -> bool {
+        let is_old = self.records.of(prefix).is_some_and(|record| {
+            session
+                .cluster_time_at_most(now)
+                .is_some_and(|now| now > record.contact() + session.round_trip_max())
+        });
+        is_old && !is_off(Mechanism::UnusedReleased)
+    }
+
+    /// Ends an Active lease of this IA and queues the update. Returns whether the lease has ended, now or earlier.
     fn end(
         &mut self,
         session: &Session,
@@ -137,6 +146,7 @@ impl LeaseTable {
         let Some(record) = self.records.get_mut(at) else {
             return false;
         };
+
         match record.state() {
             LeaseState::Free => return false,
             _ if session.has_closed() => return false,
@@ -144,6 +154,7 @@ impl LeaseTable {
             // Already ended.
             _ => return true,
         }
+
         if let Some(contact) = contact {
             record.set_contact(contact);
         }
