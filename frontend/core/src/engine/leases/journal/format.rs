@@ -62,9 +62,20 @@ impl Tail {
     pub(super) fn finish(&mut self, records: &mut Vec<u8>, is_sealed: bool) {
         self.offset += records.len() as u64;
         self.checksum.update(records);
+
         let end = if is_sealed { SEALED } else { END };
         records.push(end);
         records.extend(self.checksum_with(end));
+    }
+
+    /// Whether `rest`, which follows the records, starts with this end tag and the right checksum.
+    fn is_ended_by(&self, end: u8, rest: &[u8]) -> bool {
+        rest.first() == Some(&end) && rest[1..].starts_with(&self.checksum_with(end))
+    }
+
+    /// R12: whether `rest` starts with the end of an unsealed file. Without one, records may be missing or damaged.
+    fn has_valid_end(&self, rest: &[u8]) -> bool {
+        self.is_ended_by(END, rest) || is_off(Mechanism::JournalChecksum)
     }
 
     fn checksum_with(&self, end: u8) -> [u8; 4] {
@@ -78,6 +89,7 @@ pub(super) fn push_record(out: &mut Vec<u8>, tag: Tag, body: impl FnOnce(&mut Ve
     out.extend([tag as u8, 0, 0, 0, 0]);
     let start = out.len();
     body(out);
+
     let len = u32::try_from(out.len() - start).unwrap_or(u32::MAX);
     out[start - 4..start].copy_from_slice(&len.to_le_bytes());
 }
@@ -100,6 +112,7 @@ pub(super) fn marker(offset: u64, write: &[u8]) -> Marker {
     let Some((records, &[_, checksum @ ..])) = write.split_last_chunk::<5>() else {
         return ERASED;
     };
+
     let mut marker = [0; 12];
     marker[..8].copy_from_slice(&(offset + records.len() as u64).to_le_bytes());
     marker[8..].copy_from_slice(&checksum);
@@ -115,6 +128,7 @@ pub(super) fn includes(bytes: &[u8], marker: &[u8]) -> bool {
     let Some(records) = bytes.get(..len) else {
         return false;
     };
+
     let mut tail = Tail::default();
     tail.checksum.update(records);
     tail.checksum_with(END) == checksum
@@ -130,21 +144,22 @@ pub(super) struct File<'b> {
 }
 
 pub(super) fn parse(bytes: &[u8]) -> Option<File<'_>> {
-    let (mut records, mut rest) = (Vec::new(), bytes);
+    let mut records = Vec::new();
+    let mut rest = bytes;
     while let Some((record, after)) = split_record(rest) {
         records.push(record);
         rest = after;
     }
+
     let len = bytes.len() - rest.len();
     let mut tail = Tail {
         offset: len as u64,
         checksum: Hasher::new(),
     };
     tail.checksum.update(&bytes[..len]);
-    let ends_with =
-        |end| rest.first() == Some(&end) && rest[1..].starts_with(&tail.checksum_with(end));
-    let is_sealed = ends_with(SEALED);
-    let is_complete = is_sealed || ends_with(END) || is_off(Mechanism::JournalChecksum);
+
+    let is_sealed = tail.is_ended_by(SEALED, rest);
+    let is_complete = is_sealed || tail.has_valid_end(rest);
     is_complete.then_some(File {
         records,
         tail,

@@ -60,6 +60,13 @@ impl JournalFiles<'_> {
             || self.is_foreign(self.working_set.unwrap_or_default(), host)
     }
 
+    /// R12: whether the journal includes the last write in this boot, as far as the marker shows.
+    fn has_last_write(&self) -> bool {
+        self.marker.is_empty()
+            || format::includes(self.journal, self.marker)
+            || is_off(Mechanism::JournalMarker)
+    }
+
     fn is_foreign(&self, file: &[u8], host: &HostProof) -> bool {
         hardware::is_foreign(file, host, self.hardware)
     }
@@ -109,7 +116,8 @@ enum Contents {
 #[derive(Debug, Default)]
 pub(super) struct Journal {
     contents: Contents,
-    /// The contents if the write that was last handed to the shell fails, and erasing fails too.
+    /// The author and last batch of the write that was last handed to the shell. If that write fails, and erasing
+    /// fails too, they describe the outdated file.
     if_failed: Option<(FileAuthor, UpdateSeq)>,
     recovered: Option<Recovered>,
     buffer: Vec<u8>,
@@ -137,10 +145,8 @@ impl Journal {
                 is_sealed,
                 ..
             } = recovered.summary;
-            let has_last_write = is_sealed
-                || files.marker.is_empty()
-                || format::includes(files.journal, files.marker)
-                || is_off(Mechanism::JournalMarker);
+            let has_last_write = is_sealed || files.has_last_write();
+
             // The store ignores the author once it accepts a journal. Only a disk that is trusted with a working set
             // proves that a reboot has terminated it.
             let has_rebooted = author.host.boot_id != host.boot_id
@@ -204,17 +210,19 @@ impl Journal {
         else {
             return false;
         };
+
         Some(author) == session.author()
             && session.last_answered() <= last_batch
             && !is_off(Mechanism::JournalInvalidated)
     }
 
-    /// Brings the journal up to date. Returns the offset for [`Journal::pending`], if there is anything to write.
+    /// Brings the journal up to date. Returns the argument for [`Journal::pending`], if there is anything to write.
     pub(super) fn update(&mut self, now: LocalTime, unreported: Unreported<'_>) -> Option<Pending> {
         let author = unreported.session.author()?;
         let count = unreported.count();
         let may_rewrite = count <= REWRITE_UPDATES_MAX;
         self.buffer.clear();
+
         match &self.contents {
             Contents::Disabled => None,
             Contents::Nothing(from) if now < *from || !may_rewrite => None,
@@ -234,6 +242,7 @@ impl Journal {
                     unreported.encode_all(author, &self.hardware, &mut self.buffer);
                     return Some(self.finish(author, unreported.session, Tail::default(), false));
                 }
+
                 unreported.encode_changes(*last_batch, &mut self.buffer);
                 if self.buffer.is_empty() {
                     return None;
@@ -266,6 +275,7 @@ impl Journal {
         }
     }
 
+    /// Completes the records in the buffer as a write that continues from `tail`.
     fn finish(
         &mut self,
         author: FileAuthor,
@@ -276,11 +286,14 @@ impl Journal {
         // A write that fails may still have taken effect.
         let last_batch = session.last_built();
         self.if_failed = Some((author, last_batch));
+
         let offset = tail.offset;
         tail.finish(&mut self.buffer, is_sealed);
+
         if tail.offset > JOURNAL_LEN_MAX {
             return self.erase(LocalTime::ZERO);
         }
+
         self.contents = Contents::Complete {
             author,
             last_batch,

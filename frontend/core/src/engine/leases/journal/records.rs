@@ -40,6 +40,7 @@ impl Unreported<'_> {
         push_message(out, Tag::Journal, &header);
 
         self.encode_batches(last_batch, out);
+
         let records = self.table.records();
         for record in self
             .table
@@ -71,7 +72,8 @@ impl Unreported<'_> {
         }
     }
 
-    /// Omits the requests, which are pointless because the session will be closed.
+    /// Encodes the unanswered batches after `after`. Their range requests are omitted, because the session will be
+    /// closed.
     fn encode_batches(self, after: UpdateSeq, out: &mut Vec<u8>) {
         for batch in self
             .session

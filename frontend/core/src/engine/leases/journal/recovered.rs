@@ -11,7 +11,8 @@ use prost::Message;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-/// Queued updates per batch. A process may continue where another stopped, so all must divide a journal alike.
+/// Queued updates per batch. A process may continue where another stopped, so all must divide a journal into the same
+/// batches.
 const UPDATES_PER_BATCH: usize = 1024;
 
 /// The journal of an earlier session.
@@ -38,6 +39,7 @@ impl Recovered {
         };
         let mut summary =
             JournalSummary::try_from(&v1::JournalSummary::decode(header).ok()?).ok()?;
+
         let mut built = VecDeque::new();
         let mut queued = Queued::default();
         for &(tag, body) in records {
@@ -59,6 +61,7 @@ impl Recovered {
                 Tag::Journal | Tag::WorkingSet | Tag::Position | Tag::Network => return None,
             }
         }
+
         let mut batches = Vec::new();
         let mut acked_index = LogIndex(0);
         for body in built {
@@ -68,34 +71,9 @@ impl Recovered {
             summary.nonces.push(batch.nonce);
             batches.push(batch);
         }
-        let mut batch = SessionBatch {
-            epoch: summary.author.epoch,
-            sequence: summary.last_batch.next(),
-            ..SessionBatch::default()
-        };
-        for (tag, body) in queued.changes.into_iter().flatten() {
-            if batch.updates.len() + batch.fixed.len() + batch.registrations.len()
-                == UPDATES_PER_BATCH
-            {
-                let next = SessionBatch {
-                    epoch: batch.epoch,
-                    sequence: batch.sequence.next(),
-                    ..SessionBatch::default()
-                };
-                batches.push(std::mem::replace(&mut batch, next));
-            }
-            match tag {
-                Tag::Lease => batch.updates.push(LeaseUpdate::decode(body).ok()?),
-                Tag::Fixed => batch.fixed.push(LeaseUpdate::decode(body).ok()?),
-                _ => batch.registrations.push(
-                    RegistrationUpdate::try_from(&v1::Registration::decode(body).ok()?).ok()?,
-                ),
-            }
-        }
-        batches.push(SessionBatch {
-            closing: true,
-            ..batch
-        });
+
+        queued.append_batches(&summary, &mut batches)?;
+
         summary.is_sealed = is_sealed;
         Some((
             Self {
@@ -116,7 +94,8 @@ impl Recovered {
             batch.updates.retain(blocks_address);
             batch.fixed.retain(blocks_address);
             batch.closing = false;
-            // No lease relies on a version that the store had not recorded, and it would outdate the synced one.
+            // No lease relies on a version that the store had not recorded, and reporting one would make the store
+            // refuse the synced working set.
             batch.working_set_version = 0;
             self.summary.partial_until = Some(batch.sequence);
         }
@@ -141,11 +120,52 @@ struct Queued<'b> {
 }
 
 impl<'b> Queued<'b> {
+    /// Drops the updates of a prefix in one queue, and starts a new list for those that follow.
     fn replace(&mut self, queue: Tag, prefix: &'b [u8]) {
         if let Some(earlier) = self.last.insert((queue as u8, prefix), self.changes.len()) {
             self.changes[earlier] = Vec::new();
         }
         self.changes.push(Vec::new());
+    }
+
+    /// Divides the updates into the batches that follow the journal's last one, and closes the session with the last
+    /// of them. Returns `None` if an update is damaged.
+    fn append_batches(
+        self,
+        summary: &JournalSummary,
+        batches: &mut Vec<SessionBatch>,
+    ) -> Option<()> {
+        let mut batch = SessionBatch {
+            epoch: summary.author.epoch,
+            sequence: summary.last_batch.next(),
+            ..SessionBatch::default()
+        };
+
+        for (tag, body) in self.changes.into_iter().flatten() {
+            let len = batch.updates.len() + batch.fixed.len() + batch.registrations.len();
+            if len == UPDATES_PER_BATCH {
+                let next = SessionBatch {
+                    epoch: batch.epoch,
+                    sequence: batch.sequence.next(),
+                    ..SessionBatch::default()
+                };
+                batches.push(std::mem::replace(&mut batch, next));
+            }
+
+            match tag {
+                Tag::Lease => batch.updates.push(LeaseUpdate::decode(body).ok()?),
+                Tag::Fixed => batch.fixed.push(LeaseUpdate::decode(body).ok()?),
+                _ => batch.registrations.push(
+                    RegistrationUpdate::try_from(&v1::Registration::decode(body).ok()?).ok()?,
+                ),
+            }
+        }
+
+        batches.push(SessionBatch {
+            closing: true,
+            ..batch
+        });
+        Some(())
     }
 }
 

@@ -30,7 +30,7 @@ const WAIT_MAX: Duration = Duration::from_millis(300);
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct WorkingSetWrite {
     pub version: u64,
-    /// Replace the start of the file. The shell may empty the file instead, which proves nothing.
+    /// The bytes that replace the start of the file. The shell may empty the file instead, which proves nothing.
     pub bytes: Vec<u8>,
 }
 
@@ -53,6 +53,19 @@ struct Member {
     queued_before: u64,
     /// Offers that have not become leases.
     offers: u64,
+}
+
+impl Member {
+    /// R12: whether the range has new leases that the store has not decided yet. A power cut would lose them, so the
+    /// range must stay in the set.
+    fn has_unreported_leases(&self, decided_before: u64) -> bool {
+        self.queued_before > decided_before && !is_off(Mechanism::WorkingSetKept)
+    }
+
+    /// R12: whether every version that the store could still accept lists the range.
+    fn is_in_all_valid_versions(&self, lowest_valid: u64) -> bool {
+        self.version <= lowest_valid || is_off(Mechanism::WorkingSetSynced)
+    }
 }
 
 /// Versions are never reused, even in another session, so a late confirmation cannot be misread.
@@ -85,16 +98,17 @@ impl WorkingRanges {
 
     /// Empties the set for a new session.
     pub(in crate::engine::leases) fn reset(&mut self) {
-        (self.members, self.last_used, self.waiting_pools) = Default::default();
-        (
-            self.is_changed,
-            self.waiting_since,
-            self.needed,
-            self.reported,
-        ) = (true, None, 0, 0);
+        self.members.clear();
+        self.last_used.clear();
+        self.waiting_pools.clear();
+        self.is_changed = true;
+        self.waiting_since = None;
+        self.needed = 0;
+        self.reported = 0;
     }
 
-    /// The range that keeps the set small, with the number of its open offers.
+    /// The index of the range that was used last, with the number of its open offers. Using it again keeps the set
+    /// small.
     pub(in crate::engine::leases) fn preferred(&self, pool: PoolId) -> Option<(u64, u64)> {
         let index = *self.last_used.get(&pool)?;
         Some((index, self.members.get(&RangeId { pool, index })?.offers))
@@ -127,6 +141,7 @@ impl WorkingRanges {
         if !self.is_enabled {
             return RangeUse::Now;
         }
+
         let member = self
             .members
             .entry(RangeId {
@@ -134,7 +149,8 @@ impl WorkingRanges {
                 index,
             })
             .or_insert_with(|| {
-                (self.is_changed, self.needed) = (true, self.written + 1);
+                self.is_changed = true;
+                self.needed = self.written + 1;
                 Member {
                     version: self.needed,
                     added_at: now,
@@ -149,9 +165,11 @@ impl WorkingRanges {
             member.idle_at = now + IDLE_TIMEOUT;
             self.last_used.insert(pool.id, index);
         }
-        if member.version <= self.lowest_valid || is_off(Mechanism::WorkingSetSynced) {
+
+        if member.is_in_all_valid_versions(self.lowest_valid) {
             return RangeUse::Now;
         }
+
         if member.version > self.reported {
             self.waiting_since.get_or_insert(now);
         }
@@ -184,21 +202,22 @@ impl WorkingRanges {
         if !self.is_enabled || self.synced < self.written {
             return None;
         }
+
         if now >= self.prune_at {
             self.prune_at = now + PRUNE_INTERVAL;
             let before = self.members.len();
             self.members.retain(|_, member| {
-                now < member.idle_at
-                    || member.queued_before > decided_before && !is_off(Mechanism::WorkingSetKept)
+                now < member.idle_at || member.has_unreported_leases(decided_before)
             });
             self.is_changed |= self.members.len() < before;
         }
         if !std::mem::take(&mut self.is_changed) {
             return None;
         }
+
         self.written += 1;
         let mut bytes = Vec::new();
-        // A file without a record proves nothing.
+        // A set with too many ranges is written as a file without a record, which proves nothing.
         if self.members.len() <= WorkingSet::RANGES_MAX {
             let set = WorkingSet {
                 author,
@@ -210,6 +229,7 @@ impl WorkingRanges {
             push_message(&mut bytes, Tag::WorkingSet, &record);
         }
         Tail::default().finish(&mut bytes, false);
+
         Some(WorkingSetWrite {
             version: self.written,
             bytes,
@@ -234,10 +254,12 @@ impl WorkingRanges {
         self.waiting_since.map(|since| since + SYNC_TIMEOUT)
     }
 
-    /// The version for the next batch. Reporting one before it is synced forfeits the proof until it is.
+    /// The version for the next batch. Once the store has recorded a version that is not synced yet, it refuses the
+    /// file on disk until that version is.
     pub(in crate::engine::leases) fn version_to_report(&mut self, now: LocalTime) -> u64 {
         if self.batch_at().is_some_and(|at| at <= now) {
-            (self.reported, self.waiting_since) = (self.needed, None);
+            self.reported = self.needed;
+            self.waiting_since = None;
         }
         self.reported.max(self.synced)
     }
@@ -247,6 +269,7 @@ impl WorkingRanges {
         if version <= self.lowest_valid {
             return Vec::new();
         }
+
         self.lowest_valid = version;
         let pools = self.waiting_pools.iter().copied().collect();
         if self.needed <= version {

@@ -76,13 +76,15 @@ impl Batches {
         self.take_first(|first| first == sequence)
     }
 
+    /// Removes the oldest batch if `is_decided` holds for its number, and returns it with its first-send time.
     pub(super) fn take_first(
         &mut self,
         is_decided: impl FnOnce(UpdateSeq) -> bool,
     ) -> Option<(LocalTime, Arc<SessionBatch>)> {
-        self.in_flight
-            .front()
-            .filter(|first| is_decided(first.batch.sequence))?;
+        if !is_decided(self.in_flight.front()?.batch.sequence) {
+            return None;
+        }
+
         let decided = self.in_flight.pop_front()?;
         self.decided_before = decided.sent_before;
         Some((decided.first_sent, decided.batch))

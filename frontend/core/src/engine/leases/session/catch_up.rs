@@ -28,12 +28,10 @@ impl Session {
     /// Starts catching up if connected to the store.
     pub(super) fn catch_up(&mut self, now: LocalTime) {
         if self.is_connected() {
-            let (batch, until) = (self.next_sequence(), now + CATCH_UP_TIMEOUT);
-            let stalled_since = self.stalled_since(now);
             self.catching_up = Some(CatchUp {
-                batch,
-                until,
-                stalled_since,
+                batch: self.next_sequence(),
+                until: now + CATCH_UP_TIMEOUT,
+                stalled_since: self.stalled_since(now),
                 was_down: false,
             });
         }
@@ -99,6 +97,7 @@ impl Session {
         {
             notifications.push(Notification::CaughtUp);
         }
+
         if self
             .replay_barrier
             .take_if(|batch| answered >= *batch)

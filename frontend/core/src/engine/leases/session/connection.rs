@@ -101,7 +101,10 @@ impl Connection {
         if is_due {
             self.heartbeat_at = now + HEARTBEAT_INTERVAL;
         }
-        is_due | (std::mem::replace(&mut self.reported_serving, is_serving) != is_serving)
+
+        let has_changed = self.reported_serving != is_serving;
+        self.reported_serving = is_serving;
+        is_due || has_changed
     }
 
     /// Sets the interfaces and relays for future heartbeats. A change in an interface's usability makes one due
@@ -113,6 +116,8 @@ impl Connection {
         if usable(&interfaces) != usable(&self.interfaces) {
             self.heartbeat_at = LocalTime::ZERO;
         }
-        (self.interfaces, self.relays_seen) = (interfaces, relays_seen);
+
+        self.interfaces = interfaces;
+        self.relays_seen = relays_seen;
     }
 }

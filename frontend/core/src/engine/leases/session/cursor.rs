@@ -25,15 +25,17 @@ pub(super) struct EventCursor {
     /// A value that `read` had at least the safety margin ago.
     pub(super) read_before_margin: LogIndex,
     /// The next such value, and when it becomes old enough.
-    sample: (LogIndex, LocalTime),
+    next_sample: LogIndex,
+    next_sample_at: LocalTime,
 }
 
 impl EventCursor {
     /// Advances `read_before_margin`, which lags by one to two margins.
     pub(super) fn sample(&mut self, now: LocalTime, margin: Duration) {
-        if now >= self.sample.1 {
-            self.read_before_margin = self.sample.0;
-            self.sample = (self.read, now + margin);
+        if now >= self.next_sample_at {
+            self.read_before_margin = self.next_sample;
+            self.next_sample = self.read;
+            self.next_sample_at = now + margin;
         }
     }
 

@@ -139,9 +139,15 @@ impl Session {
     /// Whether the session may extend leases and send remaining lifetimes. A session that is being replaced may do so
     /// only while the store is unreachable, and within its autonomy.
     pub(in crate::engine::leases) fn may_extend(&self, now: LocalTime) -> bool {
-        let is_reachable =
-            || self.is_connected() || self.reopen_deadline.is_some_and(|until| now < until);
-        !(self.is_stopping() || self.is_reverted || self.is_being_replaced() && is_reachable())
+        if self.is_stopping() || self.is_reverted {
+            return false;
+        }
+        !self.is_being_replaced() || !self.is_store_reachable(now)
+    }
+
+    /// Whether this frontend is connected, or is still within the time allowed for opening a new session.
+    fn is_store_reachable(&self, now: LocalTime) -> bool {
+        self.is_connected() || self.reopen_deadline.is_some_and(|until| now < until)
     }
 
     /// Whether this process should send Reconfigures: all leases are loaded, and no newer session of this frontend is
@@ -174,6 +180,7 @@ impl Session {
         let Lifecycle::Superseded { successor, .. } = &mut self.lifecycle else {
             return;
         };
+
         *successor = match *successor {
             Successor::Replaced if has_ended || is_reopening => Successor::Replaced,
             _ if !has_ended => Successor::Running,

@@ -173,10 +173,16 @@ impl Session {
     pub(super) fn replace(&mut self, epoch: Epoch) {
         let new = Self::new(self.frontend.clone());
         let old = std::mem::replace(self, new);
-        (self.host, self.connection, self.partners) = (old.host, old.connection, old.partners);
-        (self.timing, self.round_trips, self.previous) =
-            (old.timing, old.round_trips, old.previous);
-        (self.epoch, self.stop) = (epoch, old.stop.in_next_session());
+        self.epoch = epoch;
+        self.stop = old.stop.in_next_session();
+
+        // These belong to the process rather than to an epoch.
+        self.host = old.host;
+        self.connection = old.connection;
+        self.partners = old.partners;
+        self.timing = old.timing;
+        self.round_trips = old.round_trips;
+        self.previous = old.previous;
     }
 
     /// `Epoch::NONE` until the store has opened the session.

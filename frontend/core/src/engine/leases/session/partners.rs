@@ -64,21 +64,26 @@ impl Partners {
                 .entry(report.frontend.clone())
                 .or_insert(now);
         }
+
         // The store should send these sorted, but sorting again is cheap.
         report.links_down.sort_unstable();
         if let Some(relays) = &mut report.relays_seen {
             relays.sort_unstable();
         }
+
         let frontend = report.frontend.clone();
-        let (live, links) = (report.live, report.links_down.clone());
+        let live = report.live;
+        let links = report.links_down.clone();
         let previous = self.reports.insert(frontend.clone(), report);
         let latest = self.reports.get(&frontend);
+
         if previous.as_ref().map(|previous| previous.live) != Some(live) {
             notifications.push(Notification::Liveness {
                 frontend: frontend.clone(),
                 live,
             });
         }
+
         let links_before = previous
             .as_ref()
             .map_or(&[][..], |previous| &previous.links_down);
@@ -99,6 +104,7 @@ impl Partners {
                 up,
             });
         }
+
         if previous.and_then(|previous| previous.relays_seen).as_ref()
             != latest.and_then(|report| report.relays_seen.as_ref())
         {
@@ -140,6 +146,7 @@ impl Partners {
         let Some(report) = self.reports.get(frontend) else {
             return ServiceStatus::HEALTHY;
         };
+
         let sees = |relay: u128| match &report.relays_seen {
             Some(relays) => relays.binary_search(&relay).is_ok(),
             None => true,
@@ -160,6 +167,7 @@ impl Partners {
         if self.down_since.is_empty() && self.disconnected_since.or(stalled).is_none() {
             return None;
         }
+
         let partner = partner?;
         let down = self.down_since.get(partner).copied();
         down.into_iter()

@@ -36,6 +36,7 @@ impl Session {
                 predecessor: self.predecessor.clone(),
             }));
         }
+
         if self.connection.take_resend() {
             out.extend(
                 self.batches
@@ -60,8 +61,9 @@ impl Session {
         let applied = self
             .in_flight()
             .find(|batch| batch.sequence == welcome.applied_sequence);
-        let differs =
-            applied.is_some_and(|batch| ![0, batch.nonce].contains(&welcome.applied_nonce));
+        // A nonce of 0 means that the store does not know it.
+        let differs = welcome.applied_nonce != 0
+            && applied.is_some_and(|batch| batch.nonce != welcome.applied_nonce);
         (differs || welcome.applied_sequence > self.last_built())
             && !is_off(Mechanism::RevertedFrontend)
     }
@@ -86,6 +88,7 @@ impl Session {
         if !welcome.cluster.is_none() {
             self.cluster = welcome.cluster;
         }
+
         self.replay_barrier = welcome.resumed.then(|| self.next_sequence());
         if !welcome.resumed {
             self.is_loaded = false;
@@ -112,18 +115,21 @@ impl Session {
         if self.is_loaded() {
             self.events.sample(now, self.timing.margin(Duration::ZERO));
         }
+
         let serving = !is_handing_over && self.is_serving(network, now);
-        self.connection
-            .take_heartbeat(now, serving)
-            .then(|| Heartbeat {
-                epoch: self.epoch,
-                network_version: network.version(),
-                dirty_leases: 0,
-                interfaces: self.connection.interfaces.clone(),
-                relays_seen: self.connection.relays_seen.clone(),
-                serving,
-                links: Vec::new(),
-            })
+        if !self.connection.take_heartbeat(now, serving) {
+            return None;
+        }
+
+        Some(Heartbeat {
+            epoch: self.epoch,
+            network_version: network.version(),
+            dirty_leases: 0,
+            interfaces: self.connection.interfaces.clone(),
+            relays_seen: self.connection.relays_seen.clone(),
+            serving,
+            links: Vec::new(),
+        })
     }
 
     /// Whether this frontend is loaded, in service, and autonomous for at least one pool if it needs any. Every
@@ -164,6 +170,7 @@ impl Session {
         if !self.is_connected() {
             return None;
         }
+
         let heartbeat = self.connection.heartbeat_at();
         Some(
             self.next_batch_at(network, ranges, queued, limits)
@@ -198,7 +205,10 @@ impl Session {
         {
             self.time.end_autonomy();
         }
+
         self.timing = network.timing;
+
+        // Record each new partner, which may not know of the relationship yet.
         for relationship in &network.relationships {
             if let Some(partner) = relationship.partner_of(&self.frontend)
                 && let Some(before) = old
@@ -218,8 +228,9 @@ impl Session {
         now: LocalTime,
         sequence: UpdateSeq,
     ) -> Option<(LocalTime, Arc<SessionBatch>)> {
-        let answered = self.batches.take_answered(sequence);
-        answered.inspect(|(first_sent, _)| self.round_trips.add(now.saturating_since(*first_sent)))
+        let (first_sent, batch) = self.batches.take_answered(sequence)?;
+        self.round_trips.add(now.saturating_since(first_sent));
+        Some((first_sent, batch))
     }
 
     /// Removes the next batch that the store applied but whose response was lost.
@@ -244,14 +255,10 @@ impl Session {
             self.time
                 .tighten_bound(outcome.stamp, first_sent, now, &self.timing);
             if outcome.extended {
-                let from = if is_off(Mechanism::DeadlineFromSendTime) {
-                    now
-                } else {
-                    first_sent
-                };
-                self.time.record_extension(from);
+                self.time.record_extension(autonomy_start(first_sent, now));
             }
         }
+
         if outcome.extended {
             self.unassigned_since = None;
         } else {
@@ -262,7 +269,8 @@ impl Session {
     /// Adjusts the time bounds for a pause, and discards those that batches in flight would give.
     pub(in crate::engine::leases) fn clock_jumped(&mut self, now: LocalTime, pause: Duration) {
         self.catch_up(now);
-        // A store that can be reached would reveal a return to a snapshot.
+
+        // If the store can be reached, wait for its response, which would reveal a return to a snapshot.
         let wait = if self.is_connected() {
             RESPONSE_TIMEOUT
         } else {
@@ -270,5 +278,14 @@ impl Session {
         };
         self.time.add_pause(pause, now + wait, &self.timing);
         self.batches.clock_jumped();
+    }
+}
+
+/// R4: autonomy counts from when the batch was first sent, so that a delayed response cannot lengthen it.
+fn autonomy_start(first_sent: LocalTime, answered: LocalTime) -> LocalTime {
+    if is_off(Mechanism::DeadlineFromSendTime) {
+        answered
+    } else {
+        first_sent
     }
 }

@@ -75,7 +75,8 @@ impl Session {
         sent_before: u64,
         limits: &Limits,
     ) {
-        let (batches, interval) = (&mut self.batches, limits.batch_delay_max);
+        let interval = limits.batch_delay_max;
+        let batches = &mut self.batches;
         let elapsed = batches
             .last_sent
             .replace(now)
@@ -83,8 +84,10 @@ impl Session {
         batches.bucket = (batches.bucket.saturating_sub(elapsed) + interval).min(interval * BURST);
         batches.is_urgent = false;
         batches.next = batches.next.next();
+
         self.events.since_batch = 0;
         self.events.acknowledged = self.events.acknowledged.max(batch.acked_index);
+
         if batch.closing {
             self.stop = Stop::Closing;
         }
@@ -124,6 +127,7 @@ impl Session {
         if !self.may_build_batch() || self.is_stopping() {
             return None;
         }
+
         let retry = if self.is_in_service() {
             ranges.next_retry()
         } else {
@@ -150,6 +154,7 @@ impl Session {
         } else {
             self.events.ack_at()?
         };
+
         Some(
             self.batches
                 .last_sent
@@ -159,10 +164,12 @@ impl Session {
 
     /// The time from the last batch to the next.
     fn gather_for(&self, queued: Queued, limits: &Limits) -> Duration {
-        let (batches, interval) = (&self.batches, limits.batch_delay_max);
+        let batches = &self.batches;
+        let interval = limits.batch_delay_max;
         if batches.is_urgent || queued.updates >= limits.updates_per_batch_max {
             return Duration::ZERO;
         }
+
         // A drain completes only when nothing is unreported.
         if queued.is_awaited || self.is_draining {
             // One batch after the next response is faster than many small ones before it.
@@ -172,6 +179,8 @@ impl Session {
                 GATHER_AWAITED_MAX.min(interval)
             };
         }
+
+        // Wait until the bucket has room for another batch.
         let until_room = (batches.bucket + interval).saturating_sub(interval * BURST);
         if queued.updates >= MANY_UPDATES {
             until_room.min(interval / 2)
@@ -193,14 +202,12 @@ impl Session {
 
     /// Whether cluster time has no bound, and no in-flight batch will supply one.
     fn needs_time_bound(&self, now: LocalTime) -> bool {
-        let batches = &self.batches;
-        let is_in_flight = || {
-            batches
-                .in_flight()
-                .next_back()
-                .is_some_and(|b| batches.proves_time(b.sequence))
-        };
-        self.cluster_time_at_most(now).is_none() && !is_in_flight()
+        if self.cluster_time_at_most(now).is_some() {
+            return false;
+        }
+
+        let newest = self.batches.in_flight().next_back();
+        !newest.is_some_and(|batch| self.batches.proves_time(batch.sequence))
     }
 
     pub(in crate::engine::leases) fn record_empty_batch(&mut self, now: LocalTime) {
@@ -217,6 +224,7 @@ impl Session {
         let index = entry.index;
         self.events.read = index;
         self.events.since_batch += entry.events.len();
+
         // Nothing is acknowledged before all leases are loaded.
         if self.is_loaded() {
             dirty.mark(index);
@@ -233,16 +241,19 @@ impl Session {
         dirty: &mut DirtyQueue,
         index: LogIndex,
     ) {
-        (self.is_loaded, self.knows_all) = (true, true);
+        self.is_loaded = true;
+        self.knows_all = true;
+
         let read = self.events.read.max(index);
-        (self.events.read, self.events.awaited) = (read, read);
+        self.events.read = read;
+        self.events.awaited = read;
         dirty.mark(read);
     }
 
     /// Updates the highest event that the next batch may acknowledge.
     pub(in crate::engine::leases) fn update_acknowledgeable(&mut self, dirty: &mut DirtyQueue) {
         let events = &mut self.events;
-        if is_off(Mechanism::AckOrdering) {
+        if may_acknowledge_early() {
             events.acknowledgeable = events.read;
         }
         if let Some(index) = dirty.acknowledgeable() {
@@ -250,7 +261,7 @@ impl Session {
         }
     }
 
-    /// The event that the next batch acknowledges.
+    /// The event that the next batch acknowledges. With `holds_back`, it acknowledges nothing new.
     pub(in crate::engine::leases) fn acked_index(&self, holds_back: bool) -> LogIndex {
         if holds_back {
             self.events.acknowledged
@@ -258,4 +269,10 @@ impl Session {
             self.events.acknowledgeable
         }
     }
+}
+
+/// Whether an acknowledgement may overtake earlier updates. Only the simulation allows it, because the store could
+/// then free a lease that this session has extended (R2).
+fn may_acknowledge_early() -> bool {
+    is_off(Mechanism::AckOrdering)
 }

@@ -61,7 +61,8 @@ impl SessionTime {
             .now_at_most(now, timing)
             .is_none_or(|known| bound(stamp, first_sent, now, timing) < known);
         if tighter {
-            (self.proof, self.suspended_until) = (Some((stamp, first_sent)), LocalTime::ZERO);
+            self.proof = Some((stamp, first_sent));
+            self.suspended_until = LocalTime::ZERO;
         }
     }
 
@@ -80,15 +81,19 @@ impl SessionTime {
         suspended_until: LocalTime,
         timing: &Timing,
     ) {
-        (self.batch_started, self.suspended_until) =
-            (None, suspended_until.max(self.suspended_until));
+        self.batch_started = None;
+        self.suspended_until = self.suspended_until.max(suspended_until);
+
         if pause > PAUSE_MAX {
-            (self.proof, self.extended_from) = (None, None);
+            self.proof = None;
+            self.extended_from = None;
             return;
         }
+
         if let Some((stamp, _)) = &mut self.proof {
             *stamp = bound(*stamp, LocalTime::ZERO, LocalTime::ZERO + pause, timing);
         }
+
         // Local time has no values before the machine's boot.
         self.extended_from = match self.extended_from {
             Some(from) if from >= LocalTime::ZERO + pause => Some(from - pause),
@@ -109,8 +114,7 @@ impl SessionTime {
     /// When autonomy ends for leases of a pool. `None` if the session was never extended.
     pub(in crate::engine::leases) fn deadline(&self, pool: &Pool) -> Option<LocalTime> {
         let from = self.extended_from?;
-        let is_unlimited = pool.autonomy == Duration::MAX || is_off(Mechanism::AutonomyDeadline);
-        Some(if is_unlimited {
+        Some(if has_unlimited_autonomy(pool) {
             LocalTime::NEVER
         } else {
             from + pool.autonomy
@@ -154,6 +158,7 @@ impl SessionTime {
         if now.saturating_since(computed) > send_margin(timing) || now >= deadline {
             return false;
         }
+
         self.batch_started = Some(started.min(computed));
         self.earliest_deadline_used = self.earliest_deadline_used.min(deadline);
         true
@@ -170,15 +175,25 @@ impl SessionTime {
         let Some(started) = self.batch_started else {
             return LocalTime::ZERO;
         };
-        let margin = if is_off(Mechanism::SendDeadline) {
-            Duration::MAX
-        } else {
-            send_margin(timing)
-        };
-        (started + margin + Duration::from_nanos(1)).min(self.earliest_deadline_used)
+        (started + send_delay_max(timing) + Duration::from_nanos(1))
+            .min(self.earliest_deadline_used)
     }
 }
 
+fn has_unlimited_autonomy(pool: &Pool) -> bool {
+    pool.autonomy == Duration::MAX || is_off(Mechanism::AutonomyDeadline)
+}
+
+/// R4: how long after its batch was started a Reply may be sent. The store's safety margin covers no more.
+fn send_delay_max(timing: &Timing) -> Duration {
+    if is_off(Mechanism::SendDeadline) {
+        Duration::MAX
+    } else {
+        send_margin(timing)
+    }
+}
+
+/// The upper bound on cluster time at `now`, given that it was at most `stamp` at `sent`.
 fn bound(stamp: ClusterTime, sent: LocalTime, now: LocalTime, timing: &Timing) -> ClusterTime {
     let elapsed = now.saturating_since(sent);
     // Cluster time counts whole milliseconds. Rounding down would break the upper bound.
