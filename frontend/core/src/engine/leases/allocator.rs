@@ -71,6 +71,7 @@ impl Allocator<'_> {
         if new_lease_exceeds_limits(self.table.network(), self.table.records(), ia, wanted) {
             return Err(NoLease::TooMany);
         }
+
         let search = Search { now, ia, wanted };
         if !self.session.may_assign()
             || !self.knows_reservations
@@ -82,19 +83,24 @@ impl Allocator<'_> {
         if ia.line.is_some() && !self.session.is_loaded() {
             return Err(NoLease::Unavailable);
         }
+
         let found = self
             .try_hint(search, effects)
             .or_else(|| self.try_pools(search, effects));
-        if found.is_none()
-            && (self.is_handing_over
-                || wanted
-                    .pools
-                    .iter()
-                    .any(|id| self.is_grant_pending(search, *id)))
+
+        if let Some(new) = found {
+            return Ok(new);
+        }
+
+        if self.is_handing_over
+            || wanted
+                .pools
+                .iter()
+                .any(|id| self.is_grant_pending(search, *id))
         {
             effects.set_grant_pending();
         }
-        found.ok_or_else(|| self.failure_reason(search))
+        Err(self.failure_reason(search))
     }
 
     /// The pool with this id, if it matches the IA's kind and link.
@@ -122,21 +128,25 @@ impl Allocator<'_> {
 
     /// Distinguishes exhausted pools from a temporary shortage.
     fn failure_reason(&self, search: Search<'_>) -> NoLease {
-        let is_usable = |id: &PoolId| self.usable_pool(search, *id).is_some();
-        let is_exhausted = |id: &PoolId| {
-            self.matching_pool(search.ia, *id).is_none_or(|pool| {
-                self.table
-                    .ranges()
-                    .pool(pool.id)
-                    .is_some_and(|ranges| ranges.demand.is_exhausted())
-            })
-        };
         let pools = search.wanted.pools;
-        if pools.iter().any(is_usable) && pools.iter().all(is_exhausted) {
+        let can_promise = pools
+            .iter()
+            .any(|id| self.usable_pool(search, *id).is_some());
+        if can_promise && pools.iter().all(|id| self.is_exhausted(search.ia, *id)) {
             NoLease::Exhausted
         } else {
             NoLease::Unavailable
         }
+    }
+
+    /// Whether the store has reported a pool as exhausted. Also true if the pool does not match the IA.
+    fn is_exhausted(&self, ia: IaRef<'_>, id: PoolId) -> bool {
+        self.matching_pool(ia, id).is_none_or(|pool| {
+            self.table
+                .ranges()
+                .pool(pool.id)
+                .is_some_and(|ranges| ranges.demand.is_exhausted())
+        })
     }
 
     /// The hinted lease, unless it is kept for another client.
@@ -146,19 +156,17 @@ impl Allocator<'_> {
             self.request_range_of(search, hint, effects);
             return None;
         };
+
         let vacancy = self.table.records().vacancy(new.prefix);
         let is_kept = self
             .table
             .network()
             .pool(new.pool)
             .is_some_and(|pool| self.has_affinity(search.now, pool, vacancy));
-        let is_own = || {
-            self.table
-                .records()
-                .find(new.prefix)
-                .is_some_and(|at| self.table.records().belongs(at, search.ia))
-        };
-        (!is_kept || search.wanted.is_returning || is_own()).then_some(new)
+        let may_take = !is_kept
+            || search.wanted.is_returning
+            || self.table.records().has_record_of(search.ia, new.prefix);
+        may_take.then_some(new)
     }
 
     /// Requests the unowned range that contains a free hinted address, so that clients of a replaced server keep
@@ -172,6 +180,7 @@ impl Allocator<'_> {
         let Some((pool, range)) = pool.and_then(|pool| Some((pool, pool.range_of(hint)?))) else {
             return;
         };
+
         if search.wanted.may_wait
             && self.table.records().is_free(hint)
             && self.table.owner_of(self.session, hint) == Owner::Nobody
@@ -197,6 +206,7 @@ impl Allocator<'_> {
         };
         let same_group =
             |a: &PoolId, b: &PoolId| !search.wanted.by_length || length(a) == length(b);
+
         for pools in search.wanted.pools.chunk_by(same_group) {
             if search.is_awaiting_range(effects) {
                 return None;
@@ -213,12 +223,10 @@ impl Allocator<'_> {
 
     /// The IA's previous lease, if it is free.
     fn try_previous(&self, search: Search<'_>, pools: &[PoolId]) -> Option<NewLease> {
-        let mut previous = self
-            .table
+        self.table
             .records()
             .free(search.ia)
-            .map(|record| record.prefix());
-        previous.find_map(|prefix| self.try_prefix(search, pools, prefix))
+            .find_map(|record| self.try_prefix(search, pools, record.prefix()))
     }
 
     /// A lease on exactly this prefix, if this session may assign it.
@@ -230,12 +238,15 @@ impl Allocator<'_> {
             .filter(|pool| pools.contains(&pool.id))?;
         let (pool, promise) = self.usable_pool(search, pool.id)?;
         let ranges = self.table.ranges().pool(pool.id)?;
+
+        // Another session may be assigning from any range that is not ours (R1).
         let is_ours = ranges.may_create(prefix) || is_off(Mechanism::ExclusiveRanges);
         let is_free =
             self.table.records().is_free(prefix) && !search.wanted.offered.contains(&prefix);
         if !is_ours || !is_free {
             return None;
         }
+
         ranges.record_offer(search.now, prefix);
         Some(NewLease {
             pool: pool.id,
@@ -251,31 +262,16 @@ impl Allocator<'_> {
         pools: &[PoolId],
         effects: &mut ReplyEffects,
     ) -> Option<NewLease> {
-        let Search { ia, wanted, .. } = search;
-        let relay = match wanted.relay {
-            Some(relay) if ia.kind == IaKind::Pd => Some(self.table.records().key().relay(relay)),
-            _ => None,
-        };
-        let leases = if ia.kind == IaKind::Na {
-            self.table.records().counts_of_client(ia)
-        } else {
-            None
-        };
-        // Each declined address moves the start of the search.
-        let declines = leases.map_or(0, |leases| leases.total_declined());
-        let client = self.table.records().search_start(ia, declines);
-        let start = SearchStart {
-            client,
-            relay,
-            has_declined: declines > 0,
-            preferred: None,
-        };
+        let start = self.search_start(search);
+
         let mut tried: SmallVec<[(&Pool, Promise); 8]> = SmallVec::new();
         for (pool, promise) in pools.iter().filter_map(|id| self.usable_pool(search, *id)) {
-            if let Some(new) = self.pick(search, SlotKind::Common, start, (pool, promise)) {
+            if let Some(new) = self.pick(search, SlotKind::Common, start, pool, promise) {
                 return Some(new);
             }
-            if wanted.may_wait && self.may_be_granted(search.now, pool.id) {
+
+            // Operators list pools in order of preference, so wait for this one instead of trying the next.
+            if search.wanted.may_wait && self.may_be_granted(search.now, pool.id) {
                 effects.await_range(search.ia.kind, pool.id);
                 if let Some(ranges) = self.table.ranges().pool_in_demand(pool.id) {
                     ranges.demand.missed(search.now);
@@ -284,6 +280,8 @@ impl Allocator<'_> {
                 }
                 return None;
             }
+
+            // The partner may have a reserve in this pool.
             if !self.session.is_connected()
                 && self
                     .table
@@ -295,9 +293,10 @@ impl Allocator<'_> {
             }
             tried.push((pool, promise));
         }
+
         let kept = tried
             .iter()
-            .find_map(|pool| self.pick(search, SlotKind::Kept, start, *pool));
+            .find_map(|&(pool, promise)| self.pick(search, SlotKind::Kept, start, pool, promise));
         if kept.is_none() {
             for ranges in tried
                 .iter()
@@ -307,6 +306,31 @@ impl Allocator<'_> {
             }
         }
         kept
+    }
+
+    /// Where the search for a slot starts.
+    fn search_start(&self, search: Search<'_>) -> SearchStart {
+        let Search { ia, wanted, .. } = search;
+        let records = self.table.records();
+        let relay = match wanted.relay {
+            Some(relay) if ia.kind == IaKind::Pd => Some(records.key().relay(relay)),
+            _ => None,
+        };
+
+        // Each declined address moves the start of the search.
+        let leases = if ia.kind == IaKind::Na {
+            records.counts_of_client(ia)
+        } else {
+            None
+        };
+        let declines = leases.map_or(0, |leases| leases.total_declined());
+
+        SearchStart {
+            client: records.search_start(ia, declines),
+            relay,
+            has_declined: declines > 0,
+            preferred: None,
+        }
     }
 
     /// Whether a range of this pool may be granted soon.
@@ -331,12 +355,14 @@ impl Allocator<'_> {
                 .is_some_and(|ranges| ranges.demand.is_grant_pending())
     }
 
+    /// Picks a slot of this kind from a pool's ranges.
     fn pick(
         &self,
         search: Search<'_>,
         kind: SlotKind,
         start: SearchStart,
-        (pool, promise): (&Pool, Promise),
+        pool: &Pool,
+        promise: Promise,
     ) -> Option<NewLease> {
         let vacancy = |prefix| match self.table.records().vacancy(prefix) {
             _ if start.has_declined && self.table.records().is_refused_by(search.ia, prefix) => {
@@ -349,6 +375,7 @@ impl Allocator<'_> {
             vacancy: &vacancy,
             is_kept: &|vacancy| self.has_affinity(search.now, pool, vacancy),
         };
+
         let ranges = self.table.ranges().pool(pool.id)?;
         let preferred = self.working_ranges.borrow().preferred(pool.id);
         let prefix = ranges.pick(search.now, kind, SearchStart { preferred, ..start }, &check);
@@ -359,6 +386,7 @@ impl Allocator<'_> {
                 .demand
                 .starved();
         }
+
         Some(NewLease {
             pool: pool.id,
             prefix: prefix?,

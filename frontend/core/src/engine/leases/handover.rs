@@ -16,8 +16,19 @@ use leasehold_proto::time::{ClusterTime, LocalTime};
 use leasehold_proto::types::{ClusterId, LinkId, Prefix};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// A lease of the snapshot: its part, and its index there.
-type Position = (usize, usize);
+/// Where a lease is in the snapshot.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Position {
+    part: usize,
+    /// The index among the leases of the part.
+    at: usize,
+}
+
+impl Position {
+    fn start_of(part: usize) -> Self {
+        Self { part, at: 0 }
+    }
+}
 
 /// Whether a client can be answered during a handover.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -47,6 +58,7 @@ struct Transfer {
     by_client: ShardedTable<(u64, Position)>,
     /// The first part after the hosts and reservations. It marks them as complete.
     after_hosts: usize,
+    /// The restored cluster to which the snapshot was last sent.
     successor: Option<ClusterId>,
     /// The successor may have granted ranges on the strength of this snapshot, or extended its leases.
     is_spent: bool,
@@ -58,13 +70,13 @@ struct Transfer {
 /// The part of a transfer that restarts with each session.
 #[derive(Debug, Default)]
 struct Progress {
-    /// The numbers of messages sent and applied, including those with leases that went ahead.
+    /// The numbers of messages sent and applied, including those with leases that were sent ahead of their part.
     sent: usize,
     applied: usize,
     /// For each part that has been sent, and each lease that went ahead, the number of its message.
     sent_parts: Vec<usize>,
     sent_ahead: BTreeMap<Position, usize>,
-    /// The leases that should go ahead.
+    /// The leases of waiting clients, which should be sent ahead of their part.
     urgent: BTreeSet<Position>,
     /// The key of each held message, with its client.
     waiting: BTreeMap<u64, u64>,
@@ -75,7 +87,7 @@ impl Progress {
     fn message_of(&self, position: Position) -> Option<usize> {
         self.sent_ahead
             .get(&position)
-            .or(self.sent_parts.get(position.0))
+            .or(self.sent_parts.get(position.part))
             .copied()
     }
 }
@@ -88,19 +100,31 @@ impl Transfer {
             .map(|entry| entry.1)
     }
 
-    fn lease(&self, (part, at): Position) -> &LeaseUpdate {
-        &self.snapshot.parts[part].leases[at]
+    fn lease(&self, position: Position) -> &LeaseUpdate {
+        &self.snapshot.parts[position.part].leases[position.at]
     }
 
     fn is_applied(&self, message: Option<usize>) -> bool {
         message.is_some_and(|message| message < self.progress.applied)
     }
 
-    fn has_arrived(&self, client: u64) -> bool {
+    /// Whether the store has the network, hosts and reservations.
+    fn has_sent_hosts(&self) -> bool {
         self.is_applied(self.progress.sent_parts.get(self.after_hosts).copied())
+    }
+
+    /// Whether the store has all hosts and this client's leases.
+    fn has_arrived(&self, client: u64) -> bool {
+        self.has_sent_hosts()
             && self
                 .leases_of(client)
                 .all(|position| self.is_applied(self.progress.message_of(position)))
+    }
+
+    /// R11: whether an earlier successor may have reassigned addresses that the snapshot describes.
+    fn has_lost_proof(&self, now: LocalTime) -> bool {
+        (self.is_spent || now >= self.snapshot.autonomous_until)
+            && !is_off(Mechanism::HandoverProof)
     }
 
     /// A part with urgent leases, if one is due. They alternate with the others, which would otherwise starve.
@@ -111,19 +135,25 @@ impl Transfer {
         {
             return None;
         }
-        progress.urgent = progress.urgent.split_off(&(progress.sent_parts.len(), 0));
-        let first = &self.snapshot.parts[progress.urgent.first()?.0];
+
+        // Leases whose parts have been sent in the meantime need not go ahead.
+        let first_unsent = Position::start_of(progress.sent_parts.len());
+        progress.urgent = progress.urgent.split_off(&first_unsent);
+
+        // All leases of a message have the same confirmation. The others stay for a later one.
+        let first = &self.snapshot.parts[progress.urgent.first()?.part];
         let mut leases = Vec::new();
-        progress.urgent.retain(|&(part, at)| {
-            let source = &self.snapshot.parts[part];
+        progress.urgent.retain(|&position| {
+            let source = &self.snapshot.parts[position.part];
             let fits =
                 source.confirmation == first.confirmation && leases.len() < first.leases.len();
             if fits {
-                leases.push(source.leases[at].clone());
-                progress.sent_ahead.insert((part, at), progress.sent);
+                leases.push(source.leases[position.at].clone());
+                progress.sent_ahead.insert(position, progress.sent);
             }
             !fits
         });
+
         let Handover {
             cluster,
             epoch,
@@ -148,13 +178,13 @@ impl Transfer {
         let progress = &mut self.progress;
         let number = progress.sent_parts.len();
         let mut part = self.snapshot.parts[number].clone();
-        for ((_, at), _) in progress
-            .sent_ahead
-            .range((number, 0)..(number + 1, 0))
-            .rev()
-        {
-            part.leases.remove(*at);
+
+        // Removing from the end keeps the remaining indexes valid.
+        let positions = Position::start_of(number)..Position::start_of(number + 1);
+        for (position, _) in progress.sent_ahead.range(positions).rev() {
+            part.leases.remove(position.at);
         }
+
         progress.sent_parts.push(progress.sent);
         self.is_spent |= part.is_last || !part.owned.is_empty();
         part
@@ -170,9 +200,11 @@ impl PendingHandover {
         for (number, part) in parts.iter().enumerate() {
             for (at, lease) in part.leases.iter().enumerate() {
                 let client = client_of(records, lease.binding.duid.as_bytes());
-                by_client.insert_unique(client, (client, (number, at)), |entry| entry.0);
+                let position = Position { part: number, at };
+                by_client.insert_unique(client, (client, position), |entry| entry.0);
             }
         }
+
         let has_hosts = |part: &&Handover| {
             part.header.is_some() || !part.hosts.is_empty() || !part.reservations.is_empty()
         };
@@ -197,17 +229,17 @@ impl PendingHandover {
             self.transfer = None;
             return;
         }
-        let is_second = transfer
+
+        let has_new_successor = transfer
             .successor
             .replace(welcome.cluster)
             .is_some_and(|first| first != welcome.cluster);
-        if is_second
-            && (transfer.is_spent || now >= transfer.snapshot.autonomous_until)
-            && !is_off(Mechanism::HandoverProof)
-        {
+        if has_new_successor && transfer.has_lost_proof(now) {
             transfer.snapshot.void_proof();
         }
-        (transfer.time, transfer.progress) = (transfer.snapshot.time_at(now), Progress::default());
+
+        transfer.time = transfer.snapshot.time_at(now);
+        transfer.progress = Progress::default();
     }
 
     #[inline]
@@ -217,9 +249,7 @@ impl PendingHandover {
 
     /// Whether the store has the network, hosts and reservations, or there is no handover.
     pub(super) fn has_sent_hosts(&self) -> bool {
-        self.transfer
-            .as_ref()
-            .is_none_or(|t| t.is_applied(t.progress.sent_parts.get(t.after_hosts).copied()))
+        self.transfer.as_ref().is_none_or(Transfer::has_sent_hosts)
     }
 
     /// The number of messages that wait for their client's leases.
@@ -240,24 +270,28 @@ impl PendingHandover {
         let Some(transfer) = &mut self.transfer else {
             return HandoverState::Ready;
         };
-        if !listed.all(|prefix| {
+
+        let lists_only_own = listed.all(|prefix| {
             transfer
                 .leases_of(client)
                 .any(|own| transfer.lease(own).prefix == prefix)
-        }) {
+        });
+        if !lists_only_own {
             return HandoverState::Later;
         }
+
         if transfer.has_arrived(client) {
             transfer.is_spent = true;
             return HandoverState::Ready;
         }
+
         let Some(message) = message else {
             return HandoverState::Later;
         };
-        let unsent = transfer
+        let unsent: Vec<Position> = transfer
             .leases_of(client)
-            .filter(|own| transfer.progress.message_of(*own).is_none());
-        let unsent: Vec<Position> = unsent.collect();
+            .filter(|own| transfer.progress.message_of(*own).is_none())
+            .collect();
         transfer.progress.urgent.extend(unsent);
         transfer.progress.waiting.insert(message, client);
         HandoverState::Soon
@@ -265,25 +299,26 @@ impl PendingHandover {
 
     /// Whether a part can be sent now. The first one travels alone, because it holds the network.
     pub(super) fn has_more(&self) -> bool {
-        self.transfer.as_ref().is_some_and(
-            |Transfer {
-                 snapshot, progress, ..
-             }| {
-                progress.sent_parts.len() < snapshot.parts.len()
-                    && (progress.sent, progress.applied) != (1, 0)
-            },
-        )
+        let Some(transfer) = &self.transfer else {
+            return false;
+        };
+
+        let progress = &transfer.progress;
+        let awaits_first = progress.sent == 1 && progress.applied == 0;
+        progress.sent_parts.len() < transfer.snapshot.parts.len() && !awaits_first
     }
 
     pub(super) fn next_part(&mut self) -> Option<Box<Handover>> {
         if !self.has_more() {
             return None;
         }
+
         let transfer = self.transfer.as_mut()?;
         let part = transfer
             .urgent_part()
             .unwrap_or_else(|| transfer.regular_part());
         transfer.progress.sent += 1;
+
         Some(Box::new(Handover {
             time: transfer.time,
             ..part
@@ -294,6 +329,7 @@ impl PendingHandover {
         let Some(transfer) = &mut self.transfer else {
             return;
         };
+
         transfer.progress.applied += 1;
         for (message, client) in std::mem::take(&mut transfer.progress.waiting) {
             if transfer.has_arrived(client) {
@@ -304,7 +340,8 @@ impl PendingHandover {
         }
     }
 
-    /// Ends the handover if the store has all parts. The session must be loaded, so that it has them back.
+    /// Ends the handover if the store has all parts. Call it only once the session is loaded, because the load brings
+    /// the leases back from the store.
     pub(super) fn finish(&mut self) {
         if let Some(Transfer {
             snapshot, progress, ..

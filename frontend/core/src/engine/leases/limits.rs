@@ -53,25 +53,27 @@ impl CrowdedLink {
 
 /// Links that have reached three quarters of their lease limit.
 pub(crate) fn crowded_links(network: &OwnNetwork, records: &Records) -> Vec<CrowdedLink> {
-    let links = network
-        .network()
-        .into_iter()
-        .flat_map(|network| &network.links);
-    let crowded = links
-        .filter(|link| link.limits.leases_per_link < u32::MAX)
-        .filter_map(|link| {
-            let (leases, max) = (
-                records.counts_of_link(link.id).leases,
-                link.limits.leases_per_link,
-            );
-            let is_crowded = u64::from(leases) * 4 >= u64::from(max) * 3;
-            is_crowded.then(|| CrowdedLink {
+    let Some(network) = network.network() else {
+        return Vec::new();
+    };
+
+    let mut crowded = Vec::new();
+    for link in &network.links {
+        let max = link.limits.leases_per_link;
+        if max == u32::MAX {
+            continue;
+        }
+
+        let leases = records.counts_of_link(link.id).leases;
+        if u64::from(leases) * 4 >= u64::from(max) * 3 {
+            crowded.push(CrowdedLink {
                 link: link.name.clone(),
                 leases,
                 max,
-            })
-        });
-    crowded.collect()
+            });
+        }
+    }
+    crowded
 }
 
 /// Whether a new lease for this IA would exceed the limit of its link, its client, or its port.
@@ -97,6 +99,7 @@ pub(super) fn claim_exceeds_limits(
     exceeds(network, records, &network.limits_of(ia), ia, wanted)
 }
 
+/// Whether one more lease would exceed the limit of the client or of its port.
 fn exceeds(
     network: &OwnNetwork,
     records: &Records,
@@ -118,10 +121,12 @@ fn exceeds_client_limit(
     wanted: &LeaseRequest<'_>,
     bound: u32,
 ) -> bool {
-    let Some(client) = records.counts_of_client(ia) else {
-        return wanted.limit_correction.apply(bound) == 0;
-    };
     let max = wanted.limit_correction.apply(bound);
+    let Some(client) = records.counts_of_client(ia) else {
+        return max == 0;
+    };
+
+    // Never-renewed leases have their own, higher limit, unless their IAs are in this message.
     if client.active() >= max {
         let unrenewed_max = wanted
             .limit_correction
@@ -137,6 +142,9 @@ fn exceeds_client_limit(
             return true;
         }
     }
+
+    // Leases that have ended but are not free yet are limited too, or a client that keeps
+    // requesting and releasing could exhaust a pool.
     let ended_max = max.saturating_mul(ENDED_LIMIT_FACTOR);
     client.ended() >= ended_max && client.ended() >= unrenewed_limit(network, ia, wanted.pools)
 }
@@ -146,11 +154,13 @@ fn has_unrenewed(records: &Records, client: IaRef<'_>, ias: &[Ia<'_>], count: u3
     let is_new = |record: &&Record| {
         record.state() == LeaseState::Active && record.usage() != LeaseUse::Renewed
     };
+
     let mut missing = count as usize;
     for ia in ias {
         if missing == 0 {
             break;
         }
+
         let ia = IaRef {
             kind: ia.kind,
             iaid: Iaid(ia.iaid),
@@ -171,6 +181,7 @@ fn unrenewed_limit(network: &OwnNetwork, ia: IaRef<'_>, pools: &[PoolId]) -> u32
         sum.saturating_add(pool.geometry.last_slot())
             .saturating_add(1)
     });
+
     u32::try_from(slots / SHARE_OF_POOL)
         .unwrap_or(UNRENEWED_MAX)
         .min(UNRENEWED_MAX)

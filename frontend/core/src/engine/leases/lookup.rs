@@ -82,17 +82,20 @@ impl Lookups {
         if session.is_loaded() || !session.is_connected() {
             return false;
         }
+
         match self.stage(link, duid) {
             Some(Stage::Pending) => return true,
             Some(Stage::Answered) => return false,
             None => {}
         }
+
         // The first load arrives in address order, so a known client may have further leases that are not loaded yet.
         if (session.knows_all() && records.knows_client(link, duid))
             || self.count >= limits.held_messages_max
         {
             return false;
         }
+
         let Ok(duid) = Duid::new(duid) else {
             return false;
         };

@@ -23,6 +23,7 @@ pub(super) fn summarize(
         Some(old) => old,
         None => describe_state(session, table, fixed, now),
     };
+
     PreviousSession {
         cluster: session.cluster(),
         epoch: session.epoch(),
@@ -42,6 +43,7 @@ fn describe_state(
     let Some(network) = table.network().network() else {
         return PreviousSession::default();
     };
+
     let partners = network
         .relationships
         .iter()
@@ -56,11 +58,13 @@ fn describe_state(
         .reservations
         .in_order()
         .map(|reserved| (reserved.prefix.bits(), reserved.prefix.last_bits()));
+
     let promises = network
         .pools
         .iter()
         .map(|pool| pool.longest_promise(pool.autonomy, pool.mclt.as_duration()));
     let longest = promises.max().unwrap_or_default();
+
     PreviousSession {
         network_version: network.version,
         frontends: partners
@@ -85,7 +89,8 @@ fn describe_state(
     }
 }
 
-/// Covers sorted spans with half of the list, in bounded time. The last span absorbs those that do not fit.
+/// Reduces sorted spans to at most half of `PreviousSession::LIST_MAX`, in bounded time. The last span is widened to
+/// cover those that do not fit.
 fn cover(mut spans: impl DoubleEndedIterator<Item = (u128, u128)>) -> Vec<(u128, u128)> {
     let mut kept: Vec<_> = spans.by_ref().take(PreviousSession::LIST_MAX / 2).collect();
     if let (Some((_, end)), Some((_, last))) = (kept.last_mut(), spans.next_back()) {

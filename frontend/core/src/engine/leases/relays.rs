@@ -39,10 +39,12 @@ impl KnownRelays {
         if !session.is_loaded() || self.is_complete && self.at >= end {
             return false;
         }
+
         let to = self.at.saturating_add(RECORDS_PER_CALL).min(end);
         for record in (self.at..to).filter_map(|at| records.get(at)) {
             self.add(record);
         }
+
         self.at = to;
         self.is_complete |= to == end;
         to < end

@@ -18,18 +18,21 @@ use std::sync::Arc;
 #[derive(Debug, Default)]
 pub(super) struct Kept {
     pub(super) secret: Option<ReconfigureSecret>,
-    /// These are as of the last batch response.
+    /// This and the following fields are as of the last batch response.
     pub(super) unseen: Unseen,
     pub(super) stamp: ClusterTime,
     pub(super) network_version: u64,
 }
 
+/// A session's state, divided into the messages of a handover.
 #[derive(Debug)]
 pub(super) struct Snapshot {
     pub(super) parts: Vec<Handover>,
     /// The session's earliest autonomy deadline.
     pub(super) autonomous_until: LocalTime,
-    taken: (ClusterTime, LocalTime),
+    /// When the snapshot was taken, in the lost cluster's time and in local time.
+    time: ClusterTime,
+    taken_at: LocalTime,
 }
 
 impl Snapshot {
@@ -42,7 +45,9 @@ impl Snapshot {
         now: LocalTime,
         room: usize,
     ) -> Option<Self> {
-        let (network, records) = (table.network().network()?, table.records());
+        let network = table.network().network()?;
+        let records = table.records();
+
         // After a suspected pause, only a lower bound is known.
         let time = session.cluster_time_at_most(now).unwrap_or_else(|| {
             (0..records.end())
@@ -58,6 +63,7 @@ impl Snapshot {
             now,
             time,
         };
+
         let empty = || Handover {
             cluster: session.cluster(),
             epoch: session.epoch(),
@@ -70,11 +76,11 @@ impl Snapshot {
             network_version: network.version,
             ..Handover::default()
         };
-        let (reservations, leases) = (
-            fixed.reservations_to_hand_over(session, table, now, time),
-            source.leases(),
-        );
+
+        let reservations = fixed.reservations_to_hand_over(session, table, now, time);
+        let leases = source.leases();
         let header = source.header(leases.values().flatten());
+
         let mut parts = vec![Handover {
             header: Some(header),
             ..empty()
@@ -84,6 +90,7 @@ impl Snapshot {
             reservations,
             ..empty()
         }));
+
         for (confirmation, leases) in leases {
             parts.extend(chunks(leases, room).map(|leases| Handover {
                 leases,
@@ -97,6 +104,7 @@ impl Snapshot {
                 ..empty()
             }),
         );
+
         let ranges = table.ranges().owned_by_others(session.epoch());
         let closed = source.closed(&ranges);
         parts.extend(chunks(ranges, room).map(|ranges| Handover { ranges, ..empty() }));
@@ -106,15 +114,18 @@ impl Snapshot {
             is_last: true,
             ..empty()
         });
+
         let deadlines = table
             .network()
             .pools()
             .map(|pool| session.time().deadline(pool).unwrap_or(now));
+
         // Without a cluster ID the store ignores the header, and would take a partial state for a whole one.
         (session.is_loaded() || !session.cluster().is_none()).then(|| Self {
             parts,
             autonomous_until: deadlines.min().unwrap_or(now),
-            taken: (time, now),
+            time,
+            taken_at: now,
         })
     }
 
@@ -130,7 +141,7 @@ impl Snapshot {
 
     /// The time that the lost cluster would have now.
     pub(super) fn time_at(&self, now: LocalTime) -> ClusterTime {
-        self.taken.0 + now.saturating_since(self.taken.1)
+        self.time + now.saturating_since(self.taken_at)
     }
 
     /// Reduces the snapshot to hints, because an earlier successor may have reassigned its addresses.
@@ -155,6 +166,7 @@ fn chunks<T>(items: impl IntoIterator<Item = T>, len: usize) -> impl Iterator<It
     })
 }
 
+/// The state from which a snapshot is taken.
 struct Source<'a> {
     session: &'a Session,
     table: &'a LeaseTable,
@@ -167,6 +179,13 @@ struct Source<'a> {
 impl Source<'_> {
     fn is_current(&self) -> bool {
         self.session.is_loaded() && !self.session.is_superseded()
+    }
+
+    /// Whether the snapshot covers every promise that the lost cluster may have made.
+    fn is_whole(&self) -> bool {
+        let sees_all = self.kept.network_version == self.network.version
+            && self.kept.unseen.old_promises_until <= self.time;
+        (self.is_current() && sees_all) || is_off(Mechanism::HandoverProof)
     }
 
     fn header<'l>(&self, leases: impl Iterator<Item = &'l LeaseUpdate>) -> HandoverHeader {
@@ -183,13 +202,12 @@ impl Source<'_> {
             .max()
             .unwrap_or_default();
         let ends = leases.map(|lease| lease.valid_until.max(lease.ack_until + mclt));
-        let sees_all =
-            self.kept.network_version == self.network.version && old_promises_until <= self.time;
+
         HandoverHeader {
             network: Arc::clone(self.network),
             secret: self.kept.secret.clone(),
             is_draining: self.session.is_draining(),
-            is_whole: self.is_current() && sees_all || is_off(Mechanism::HandoverProof),
+            is_whole: self.is_whole(),
             lead,
             promises_until: ends
                 .filter(|end| *end < ClusterTime::NEVER)
@@ -197,8 +215,10 @@ impl Source<'_> {
         }
     }
 
+    /// The leases that are not free, grouped by how well this session can prove them.
     fn leases(&self) -> BTreeMap<Confirmation, Vec<LeaseUpdate>> {
-        let (records, mut leases) = (self.table.records(), BTreeMap::<_, Vec<_>>::new());
+        let records = self.table.records();
+        let mut leases = BTreeMap::<_, Vec<_>>::new();
         for at in 0..records.end() {
             let Some((record, binding)) = records.get(at).zip(records.binding_of(at)) else {
                 continue;
@@ -209,6 +229,7 @@ impl Source<'_> {
                 LeaseState::Abandoned => UpdateKind::Decline,
                 _ => UpdateKind::Release,
             };
+
             let has_moved = self
                 .network
                 .pools_at(record.prefix())
@@ -218,6 +239,7 @@ impl Source<'_> {
             } else {
                 self.confirmation(at, record)
             };
+
             let update = LeaseUpdate {
                 ack_until: record.acked_until(),
                 ..record.update(kind, true)
@@ -229,16 +251,20 @@ impl Source<'_> {
 
     /// R2: a lease is proven if the store would still have waited for this session before reassigning its address.
     fn confirmation(&self, at: u32, record: &Record) -> Confirmation {
-        let (session, own) = (self.session, self.table.network());
+        if is_off(Mechanism::HandoverProof) {
+            return Confirmation::Confirmed;
+        }
+
+        let session = self.session;
+        let own = self.table.network();
         let is_foreign = own.pool_of(record.prefix()).is_none()
             && self.network.pools_at(record.prefix()).next().is_some();
-        // The store sends no events about these.
+        // The store sends no events about leases of other relationships, or about those that the load omitted.
         let is_stale = is_foreign && record.is_synced()
             || session.is_loaded() && self.table.records().is_unconfirmed(at);
         let is_unexpired = self.time < record.valid_until().max(record.acked_until());
-        if is_off(Mechanism::HandoverProof) {
-            Confirmation::Confirmed
-        } else if is_stale || !session.blocks_reuse(record.created()) {
+
+        if is_stale || !session.blocks_reuse(record.created()) {
             Confirmation::Outdated
         } else if !record.confirmation().is_confirmed() {
             record.confirmation().max(Confirmation::Restored)
@@ -279,19 +305,21 @@ impl Source<'_> {
             .collect()
     }
 
-    /// R1: the ranges that no other session can have been granted.
+    /// R1: whether no other session can have been granted one of this session's ranges.
+    fn is_exclusive(&self, range: RangeId) -> bool {
+        let is_proven = self.is_current()
+            && self
+                .session
+                .is_autonomous(self.table.network(), self.now, range.pool);
+        is_proven || is_off(Mechanism::HandoverProof)
+    }
+
+    /// The addresses of the ranges that are provably this session's.
     fn owned(&self) -> impl Iterator<Item = Span> {
-        let is_proof = |range: &RangeId| {
-            self.is_current()
-                && self
-                    .session
-                    .is_autonomous(self.table.network(), self.now, range.pool)
-                || is_off(Mechanism::HandoverProof)
-        };
         self.table
             .ranges()
             .owned_by(self.session.epoch())
-            .filter(is_proof)
+            .filter(|range| self.is_exclusive(*range))
             .filter_map(|range| self.span_of(range))
     }
 }

@@ -10,7 +10,7 @@
 
 use crate::engine::leases::api::{IaRef, LeaseRequest, LimitCorrection, Owner};
 use crate::engine::leases::limits::claim_exceeds_limits;
-use crate::engine::leases::records::{Record, Records};
+use crate::engine::leases::records::Records;
 use crate::engine::leases::session::Session;
 use crate::engine::leases::table::LeaseTable;
 use leasehold_proto::lease::{LeaseExtra, LeaseUpdate, UpdateKind};
@@ -44,11 +44,39 @@ pub(super) fn is_returning(records: &Records, ia: IaRef<'_>, prefix: Prefix) -> 
     records.has_ended(ia, prefix) || records.has_record_of(ia, prefix) && records.is_free(prefix)
 }
 
+/// R7: whether the IA may request a lease from the store. It may if another session could have promised the lease
+/// without reporting it, if it is returning to its own lease, or if it disputes a restored one (R11).
+fn is_eligible(session: &Session, table: &LeaseTable, ia: IaRef<'_>, prefix: Prefix) -> bool {
+    let may_be_promised = matches!(
+        table.owner_of(session, prefix),
+        Owner::Closed | Owner::Partner(_)
+    ) && table.records().of(prefix).is_none();
+
+    may_be_promised
+        || is_returning(table.records(), ia, prefix)
+        || table.records().is_disputed_by(ia.duid, prefix)
+        || is_off(Mechanism::AdoptionConditions)
+}
+
+/// Whether the lease of a queued adoption has meanwhile gone to another client.
+fn is_reassigned(records: &Records, adoption: &LeaseUpdate) -> bool {
+    let Some(record) = records.of(adoption.prefix) else {
+        return false;
+    };
+
+    let is_theirs = record.confirmation().is_confirmed()
+        && record.is_same_assignment(&adoption.binding, adoption.extra.as_ref());
+    !is_theirs
+        && !records.is_disputed_by(adoption.binding.duid.as_bytes(), adoption.prefix)
+        && !is_off(Mechanism::AdoptionConditions)
+}
+
 /// The adoptions that are queued or in flight.
 pub(in crate::engine::leases) struct Adoptions {
     queue: VecDeque<LeaseUpdate>,
     /// The claiming binding of each queued or in-flight adoption.
     pub(super) outstanding: BTreeMap<Prefix, BindingKey>,
+    /// The contents of the token bucket as of `credited_at`, in thousandths of a token.
     credit: u64,
     credited_at: LocalTime,
 }
@@ -97,6 +125,7 @@ impl Adoptions {
         self.outstanding.clear();
     }
 
+    /// Refills the token bucket, and returns whether the limits allow another claim.
     pub(super) fn has_room(&mut self, now: LocalTime, inquiries: usize) -> bool {
         let ms =
             u64::try_from(now.saturating_since(self.credited_at).as_millis()).unwrap_or(u64::MAX);
@@ -107,6 +136,7 @@ impl Adoptions {
                 .min(BURST * TOKEN);
             self.credited_at = now;
         }
+
         self.credit >= TOKEN && self.outstanding.len() + inquiries < OUTSTANDING_MAX
     }
 
@@ -124,6 +154,7 @@ impl Adoptions {
         self.credit = self.credit.saturating_sub(TOKEN);
     }
 
+    /// Builds the update that requests an adoption. Returns `None` if the claim may not be made now.
     pub(in crate::engine::leases) fn adoption(
         &self,
         session: &Session,
@@ -140,24 +171,18 @@ impl Adoptions {
         if !session.is_in_service() || !session.is_loaded() || !session.is_connected() {
             return None;
         }
+
         let pool = table
             .network()
             .pool_of(prefix)
             .filter(|p| p.kind == ia.kind && p.link == ia.link)?;
-        let may_be_promised = matches!(
-            table.owner_of(session, prefix),
-            Owner::Closed | Owner::Partner(_)
-        ) && table.records().of(prefix).is_none();
-        let is_eligible = may_be_promised
-            || is_returning(table.records(), ia, prefix)
-            || table.records().is_disputed_by(ia.duid, prefix)
-            || is_off(Mechanism::AdoptionConditions);
-        if !is_eligible
+        if !is_eligible(session, table, ia, prefix)
             || table.records().is_reserved(prefix)
             || !session.is_autonomous(table.network(), now, pool.id)
         {
             return None;
         }
+
         // Outstanding adoptions have no record yet, but count against the limits.
         let outstanding = self.claimed_by(ia.link, ia.duid).count();
         let limit_correction = LimitCorrection {
@@ -173,6 +198,8 @@ impl Adoptions {
         if claim_exceeds_limits(table.network(), table.records(), ia, &wanted) {
             return None;
         }
+
+        // A lease that passes to another client on its line is recognised by its first binding.
         let extra = match table.records().of(prefix) {
             Some(record)
                 if is_returning(table.records(), ia, prefix) && !record.is_bound_to(ia) =>
@@ -181,6 +208,7 @@ impl Adoptions {
             }
             _ => extra,
         };
+
         let promise = session.bounded_promise(now, pool, ClusterTime::ZERO, lifetimes)?;
         Some(LeaseUpdate {
             requested: false,
@@ -215,25 +243,19 @@ impl Adoptions {
         if self.queue.is_empty() {
             return Vec::new();
         }
+
         let batched: BTreeSet<Prefix> = batched.iter().map(|update| update.prefix).collect();
         let mut updates = Vec::new();
         for _ in 0..self.queue.len() {
             let Some(update) = self.queue.pop_front() else {
                 break;
             };
-            let is_theirs = |record: &Record| {
-                record.confirmation().is_confirmed()
-                    && record.is_same_assignment(&update.binding, update.extra.as_ref())
-            };
-            let is_reassigned = records
-                .of(update.prefix)
-                .is_some_and(|record| !is_theirs(record))
-                && !records.is_disputed_by(update.binding.duid.as_bytes(), update.prefix);
+
             let is_unreported = records
                 .of(update.prefix)
                 .is_some_and(|record| record.dirty_at() != 0)
                 || batched.contains(&update.prefix);
-            if is_reassigned && !is_off(Mechanism::AdoptionConditions) {
+            if is_reassigned(records, &update) {
                 self.outstanding.remove(&update.prefix);
             } else if is_unreported || updates.len() == room {
                 self.queue.push_back(update);

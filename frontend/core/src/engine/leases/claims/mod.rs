@@ -52,31 +52,28 @@ impl Claims {
         if let Some(claimant) = self.adoptions.outstanding.get(&prefix) {
             return IaRef::of(claimant) == ia;
         }
-        // Only the owner of a range can return a free lease in it.
-        let has_owner = table.owner_of(session, prefix) != Owner::Nobody;
-        let is_freed = table.records().of(prefix).is_some() && table.records().is_free(prefix);
-        if is_freed
-            && has_owner
-            && !is_off(Mechanism::ReturnNeedsOwner)
-            && !is_off(Mechanism::AdoptionConditions)
-        {
+
+        if needs_owner(session, table, prefix) {
             return false;
         }
+
         let is_returning = is_returning(table.records(), ia, prefix);
         let has_room = if is_returning {
             self.adoptions.has_room_for_return()
         } else {
-            self.adoptions.has_room(now, self.inquiries.outstanding())
+            self.has_room(now)
         };
-        if !has_room || is_off(Mechanism::Adoption) {
+        if !has_room || !is_adoption_enabled() {
             return false;
         }
+
         let Some(update) = self.adoptions.adoption(session, table, now, claim) else {
             return false;
         };
         if !is_returning {
             self.adoptions.spend_token();
         }
+
         self.adoptions.enqueue(update);
         // Any earlier inquiry went to a partner that is now down.
         self.inquiries.cancel(prefix);
@@ -102,6 +99,7 @@ impl Claims {
         if !session.is_in_service() || !session.is_loaded() || !session.is_connected() {
             return false;
         }
+
         let is_returning = is_returning(table.records(), ia, prefix);
         if is_returning && self.inquiries.outstanding() >= INQUIRIES_MAX {
             // The client's retransmission tries again.
@@ -110,6 +108,7 @@ impl Claims {
         if !is_returning && !self.try_claim(now) {
             return false;
         }
+
         let Some(pool) = table.network().pool_of(prefix).map(|pool| pool.id) else {
             return false;
         };
@@ -119,12 +118,14 @@ impl Claims {
         let may_assign = wanted.is_some_and(|wanted| {
             !claim_exceeds_limits(table.network(), table.records(), ia, wanted)
         });
+
         let state = InquiryState {
             binding: binding.clone(),
             since: now,
             stage: Stage::Pending,
         };
         self.inquiries.by_prefix.insert(prefix, state);
+
         let inquiry = Inquiry {
             binding,
             prefix,
@@ -150,6 +151,7 @@ impl Claims {
         let adopted = self.adoptions.claimed_by(link, duid);
         let adopted =
             adopted.map(|prefix| format!("requesting adoption of {prefix} from the store"));
+
         let inquiries = self.inquiries.by_prefix.iter();
         let inquiries = inquiries
             .filter(|(_, state)| state.stage == Stage::Pending && state.belongs_to(link, duid));
@@ -161,18 +163,24 @@ impl Claims {
                 format!("checking with the store whether any frontend could have assigned {prefix}")
             }
         });
+
         let client = Duid::new(duid).ok();
         let referred = client
             .iter()
             .flat_map(|duid| self.inquiries.referrals.pending(link, duid))
             .map(|prefix| format!("leaving the new lease to the partner, which owns {prefix}"));
+
         adopted.chain(inquiries).chain(referred).collect()
+    }
+
+    /// Whether the limits allow another claim to an unrecorded lease.
+    fn has_room(&mut self, now: LocalTime) -> bool {
+        self.adoptions.has_room(now, self.inquiries.outstanding())
     }
 
     /// Consumes a token if the limits allow another claim.
     fn try_claim(&mut self, now: LocalTime) -> bool {
-        let inquiries = self.inquiries.outstanding();
-        let allowed = self.adoptions.has_room(now, inquiries) && !is_off(Mechanism::Adoption);
+        let allowed = self.has_room(now) && is_adoption_enabled();
         if allowed {
             self.adoptions.spend_token();
         }
@@ -204,14 +212,15 @@ impl Claims {
         // Older releases answer a referral as an inquiry.
         self.complete_referral(now, &inquiry.binding, notifications);
 
-        let state = self.inquiries.by_prefix.get_mut(&inquiry.prefix);
-        let is_pending = |state: &&mut InquiryState| {
-            state.binding == inquiry.binding && state.stage == Stage::Pending
-        };
-        let Some(state) = state.filter(is_pending) else {
+        let Some(state) = self.inquiries.by_prefix.get_mut(&inquiry.prefix) else {
             return;
         };
-        (state.stage, state.since) = (Stage::Denied, now);
+        if state.binding != inquiry.binding || state.stage != Stage::Pending {
+            return;
+        }
+
+        state.stage = Stage::Denied;
+        state.since = now;
         self.notify_if_decided(&inquiry.binding, notifications);
     }
 
@@ -228,7 +237,9 @@ impl Claims {
 
     /// Emits [`Notification::Decided`] unless the client has another outstanding inquiry, adoption or referral.
     fn notify_if_decided(&mut self, binding: &BindingKey, notifications: &mut Vec<Notification>) {
-        let (link, duid) = (binding.link, &binding.duid);
+        let link = binding.link;
+        let duid = &binding.duid;
+
         let is_waiting = self
             .adoptions
             .claimed_by(link, duid.as_bytes())
@@ -242,6 +253,7 @@ impl Claims {
         if is_waiting || theirs.iter().any(|state| state.stage == Stage::Pending) {
             return;
         }
+
         for state in theirs {
             state.stage = Stage::Decided;
         }
@@ -250,4 +262,20 @@ impl Claims {
             duid: duid.clone(),
         });
     }
+}
+
+/// R7: whether a lease is free and its range has an owner. Only the owner can return it, because it may be assigning
+/// the address to another client.
+fn needs_owner(session: &Session, table: &LeaseTable, prefix: Prefix) -> bool {
+    let has_owner = table.owner_of(session, prefix) != Owner::Nobody;
+    let is_freed = table.records().of(prefix).is_some() && table.records().is_free(prefix);
+    is_freed
+        && has_owner
+        && !is_off(Mechanism::ReturnNeedsOwner)
+        && !is_off(Mechanism::AdoptionConditions)
+}
+
+/// True unless the simulation has disabled R7.
+fn is_adoption_enabled() -> bool {
+    !is_off(Mechanism::Adoption)
 }

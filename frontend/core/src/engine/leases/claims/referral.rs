@@ -72,7 +72,7 @@ impl Claims {
             };
             all.insert(referral.inquiry.binding.clone(), sent);
             self.inquiries.to_send.push(ToStore::Referral(referral));
-            // An older store takes it for an inquiry.
+            // An older store treats a referral as an inquiry, which it answers only after a batch.
             self.inquiries.wants_batch = true;
         }
         true

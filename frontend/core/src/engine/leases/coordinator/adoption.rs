@@ -34,10 +34,10 @@ impl Leases {
                 extra,
             },
         )?;
+
         let pool = self.table.network().pool(update.pool)?;
-        let timers = pool
-            .timers
-            .for_lifetime(update.valid, pool.desired(lifetimes).1);
+        let (_, desired_valid) = pool.desired(lifetimes);
+        let timers = pool.timers.for_lifetime(update.valid, desired_valid);
         Some(LeaseTerms {
             prefix,
             preferred: update.preferred,
@@ -93,6 +93,7 @@ impl Leases {
             ..
         } = inquiry;
         let ia = IaRef::of(binding);
+
         // An authoritative answer requires a complete load, ownership of the range, and autonomy.
         if !self.session.is_loaded()
             || self.owner_of(prefix) != Owner::Me
@@ -100,6 +101,7 @@ impl Leases {
         {
             return;
         }
+
         let is_free = self
             .table
             .records()
@@ -110,6 +112,7 @@ impl Leases {
             // The partner gets the record through its event stream.
             return;
         }
+
         if is_free && may_assign && self.session.may_extend(now) {
             let pools = [pool];
             let wanted = LeaseRequest {
@@ -118,6 +121,7 @@ impl Leases {
                 extra: inquiry.extra.as_ref(),
                 ..LeaseRequest::of(&pools)
             };
+
             // The partner sends the Reply.
             let mut effects = ReplyEffects::default();
             let is_assignable = self
@@ -131,10 +135,12 @@ impl Leases {
                 }
                 return;
             }
+
             if effects.awaits_range(ia.kind) && self.postponed_inquiries.len() < POSTPONED_MAX {
                 return self.postponed_inquiries.push(inquiry);
             }
         }
+
         self.claims.inquiries.deny(inquiry);
     }
 

@@ -10,22 +10,28 @@ use crate::engine::leases::effects::ReplyEffects;
 use crate::engine::leases::handover::{HandoverState, client_of};
 use crate::engine::leases::journal::RangeUse;
 use crate::engine::leases::records::{NewAssignment, Record};
-use leasehold_model::host::Host;
-use leasehold_model::host::HostKey;
+use leasehold_model::host::{Host, HostKey};
 use leasehold_model::network::Limits;
 use leasehold_proto::lease::{LeaseExtra, LeaseState, StoredExtra, UpdateKind};
 use leasehold_proto::lifetimes::{LifetimeHint, Promise, Timers};
 use leasehold_proto::sabotage::{Mechanism, is_off};
 use leasehold_proto::time::{Lifetime, LocalTime};
 use leasehold_proto::types::{LinkId, PoolId, Prefix};
-use leasehold_proto::v1::NameState;
-use leasehold_proto::v1::QueryTag;
+use leasehold_proto::v1::{NameState, QueryTag};
 use std::borrow::Cow;
 use std::net::Ipv6Addr;
 use std::time::Duration;
 
 /// Kept slots checked before each batch of packets. One batch cannot use more than this.
 const KEPT_PER_BATCH: u32 = 512;
+
+/// What may be promised when a known lease is extended.
+struct Extension {
+    /// The index of the lease's record.
+    at: u32,
+    pool: PoolId,
+    promise: Promise,
+}
 
 impl Leases {
     /// Starts a batch of Replies, to be checked against `Session::send_before`.
@@ -46,17 +52,16 @@ impl Leases {
         wanted: &LeaseRequest<'_>,
         effects: &mut ReplyEffects,
     ) -> Result<LeaseTerms, NoLease> {
-        let extension = |prefix| self.extension(now, ia, prefix, wanted.lifetimes);
-        let held = wanted
-            .hint
-            .and_then(|prefix| Some((prefix, extension(prefix)?)));
-        if let Some((prefix, (_, pool, promise))) = held
-            && wanted.pools.contains(&pool)
+        if let Some(prefix) = wanted.hint
+            && let Some(extension) = self.extension(now, ia, prefix, wanted.lifetimes)
+            && wanted.pools.contains(&extension.pool)
         {
-            return Ok(lease_terms(prefix, &promise));
+            return Ok(lease_terms(prefix, &extension.promise));
         }
+
         let new = self.allocator().new_lease(now, ia, wanted, effects)?;
-        // Usually the range is synced before the client's Request arrives.
+
+        // R12: adding the range to the working set now usually gets it synced before the client's Request arrives.
         if let Some(pool) = self.table.network().pool(new.pool)
             && let Some(range) = pool.range_of(new.prefix)
         {
@@ -93,6 +98,7 @@ impl Leases {
             .pool(pool)
             .ok_or(NoLease::Unavailable)?;
         let range = config.range_of(prefix).ok_or(NoLease::Unavailable)?;
+
         // R12: after a power cut, the store reopens the ranges outside the working set.
         match self.working_ranges.get_mut().add(now, config, range.index) {
             RangeUse::Now => {}
@@ -108,6 +114,7 @@ impl Leases {
                 return Err(NoLease::Unavailable);
             }
         }
+
         let binding = self
             .table
             .records()
@@ -123,10 +130,12 @@ impl Leases {
             contact,
             extra: wanted.extra,
         };
+
         let at = self.table.assign(now, prefix, &binding, new);
         self.working_ranges
             .get_mut()
             .record_lease(range, self.table.dirty().end());
+
         if let Some(config) = self.table.network().pool(pool) {
             self.session.use_autonomy(config, effects);
             if config.commit_wait_ms > 0 {
@@ -176,7 +185,7 @@ impl Leases {
         lifetimes: LifetimeHint,
     ) -> Option<LeaseTerms> {
         self.extension(now, ia, prefix, lifetimes)
-            .map(|(_, _, promise)| lease_terms(prefix, &promise))
+            .map(|extension| lease_terms(prefix, &extension.promise))
     }
 
     /// Extends an Active lease, regardless of who owns its range (R3, R4, R5). Also revives one whose Release is
@@ -193,21 +202,24 @@ impl Leases {
         extra: Option<LeaseExtra>,
         effects: &mut ReplyEffects,
     ) -> Option<LeaseTerms> {
-        let (at, pool, promise) = self.extension(now, ia, prefix, lifetimes)?;
+        let Extension { at, pool, promise } = self.extension(now, ia, prefix, lifetimes)?;
         let contact = self.session.cluster_time_at_most(now)?;
-        let pool_id = pool;
-        let pool = self.table.network().pool(pool)?;
-        let needs_commit = pool.commit_wait_ms > 0;
-        if self.session.time().lead_time(now, pool) > Lifetime::ZERO {
-            self.session.use_autonomy(pool, effects);
+        let config = self.table.network().pool(pool)?;
+        let needs_commit = config.commit_wait_ms > 0;
+
+        // R4: a promise that may run past `acked_until` must be sent before the autonomy deadline.
+        if self.session.time().lead_time(now, config) > Lifetime::ZERO {
+            self.session.use_autonomy(config, effects);
         }
+
         if !self.table.records().get(at)?.is_bound_to(ia) {
             let binding = self.table.records().binding_key(ia)?;
             self.table.take_over(at, &binding);
         }
         self.table.extend(at, &promise, contact, extra)?;
+
         if needs_commit {
-            self.add_commit_wait(pool_id, at, effects);
+            self.add_commit_wait(pool, at, effects);
         }
         Some(lease_terms(prefix, &promise))
     }
@@ -222,30 +234,36 @@ impl Leases {
         lifetimes: LifetimeHint,
         extra: Option<&LeaseExtra>,
     ) -> Option<LeaseTerms> {
-        let (at, pool, promise) = self.extension(now, ia, prefix, lifetimes)?;
-        let is_same = |record: &&Record| {
-            record.is_synced()
-                && record.is_bound_to(ia)
-                && (extra.is_none() || record.has_extra(extra))
-        };
+        let Extension { at, pool, promise } = self.extension(now, ia, prefix, lifetimes)?;
+        let record = self.table.records().get(at)?;
+        let is_unchanged = record.is_synced()
+            && record.is_bound_to(ia)
+            && (extra.is_none() || record.has_extra(extra));
+        if !is_unchanged {
+            return None;
+        }
+
         // A promise is acknowledged beyond its expiry. An imported lease has had no promise yet, so its renewal must
         // be reported.
-        let known = self.table.records().get(at).filter(is_same)?.known();
+        let known = record.known();
         if known.valid_until >= known.acked_until {
             return None;
         }
+
         let now_at_most = self.session.cluster_time_at_most(now)?;
         let valid = Lifetime::from_duration_floor(known.valid_until.saturating_since(now_at_most));
         let full = promise.valid.finite_secs()?;
         let age = full.checked_sub(valid.finite_secs()?)?;
         let is_recent = u64::from(age) * 1000
             < u64::from(full) * u64::from(self.table.network().pool(pool)?.cache_permille);
+
         // T1 is a fraction of the remaining lifetime, so the client would renew ever faster as that approaches 0.
         let wanted = promise.preferred.finite_secs()?;
         let preferred = wanted.checked_sub(age)?;
         if !is_recent || preferred <= wanted / 4 {
             return None;
         }
+
         Some(LeaseTerms {
             prefix,
             preferred: Lifetime::from_wire(preferred),
@@ -268,19 +286,25 @@ impl Leases {
         if !self.session.may_extend(now) {
             return None;
         }
+
         let at = self
             .table
             .records()
             .find(prefix)
             .filter(|at| self.table.records().belongs(*at, ia))?;
-        let is_held = |r: &&Record| {
-            r.state() == LeaseState::Active && r.is_bound_to(ia) && self.is_certainly_held(r)
-        };
-        let record = self.table.records().get(at).filter(is_held)?;
+        let record = self.table.records().get(at)?;
+        let is_held = record.state() == LeaseState::Active
+            && record.is_bound_to(ia)
+            && self.is_certainly_held(record);
+        if !is_held {
+            return None;
+        }
+
         let now_at_most = self.session.cluster_time_at_most(now)?;
         let known = record.known();
         let mut left = known.valid_until.saturating_since(now_at_most);
         let uncapped = Lifetime::from_duration_floor(left);
+
         // R4: an imported lease can outlast this session's full expiry, after which the store frees it if it has ended.
         if let Some(pool) = self.own_network().pool(known.pool) {
             let mclt = pool.mclt.as_duration();
@@ -299,6 +323,8 @@ impl Leases {
         if left == Lifetime::ZERO {
             return None;
         }
+
+        // The preferred lifetime has run down by as much as the valid one.
         let preferred = match (
             known.preferred.finite_secs(),
             known.valid.finite_secs(),
@@ -324,10 +350,12 @@ impl Leases {
         ia: IaRef<'_>,
         prefix: Prefix,
         lifetimes: LifetimeHint,
-    ) -> Option<(u32, PoolId, Promise)> {
+    ) -> Option<Extension> {
+        // R10: a pool lease that overlaps a reservation is no longer extended.
         if !self.session.may_extend(now) || self.table.records().is_reserved(prefix) {
             return None;
         }
+
         let at = self
             .table
             .records()
@@ -338,39 +366,53 @@ impl Leases {
             .records()
             .get(at)
             .filter(|r| self.is_certainly_held(r))?;
-        // A lease that the store has ended is extended only if it expired and a pending promise of this session will
-        // revive it. The store applies that promise first, making the record Active, and its next end is acknowledged
-        // only after the new promise (R2). A lease ended by the client or the partner is not extended.
-        let is_revived = record.store_state() == LeaseState::Expired
-            && self
-                .table
-                .dirty()
-                .has_pending_promise(self.table.records(), at);
-        if record.store_state().awaits_freeing()
-            && !is_revived
-            && !is_off(Mechanism::ReturnBeforeEnd)
-        {
+        if self.is_ended_in_store(at, record) {
             return None;
         }
+
         // Leases beyond the end of a shrunk pool are left to expire, like those of a removed pool.
         let pool = self
             .table
             .network()
             .pool(record.pool())
             .filter(|p| p.range_of(prefix).is_some())?;
-        let is_ours = || {
-            self.table
-                .ranges()
-                .pool(pool.id)
-                .is_some_and(|r| r.may_create(prefix))
-        };
-        if is_off(Mechanism::PartnerRenewal) && !is_ours() {
+        if !self.may_renew_in(pool.id, prefix) {
             return None;
         }
+
         let promise = self
             .session
             .bounded_promise(now, pool, record.acked_until(), lifetimes)?;
-        Some((at, pool.id, promise))
+        Some(Extension {
+            at,
+            pool: pool.id,
+            promise,
+        })
+    }
+
+    /// R2: whether the store has ended the lease of record `at`, so that it must not be extended.
+    ///
+    /// The exception is a lease that expired, and that a pending promise of this session will revive. The store applies
+    /// that promise first, making the record Active, and its next end is acknowledged only after the new promise. A
+    /// lease ended by the client or the partner is not extended.
+    fn is_ended_in_store(&self, at: u32, record: &Record) -> bool {
+        let is_revived = record.store_state() == LeaseState::Expired
+            && self
+                .table
+                .dirty()
+                .has_pending_promise(self.table.records(), at);
+        record.store_state().awaits_freeing() && !is_revived && !is_off(Mechanism::ReturnBeforeEnd)
+    }
+
+    /// R5: either partner may extend a lease, whoever owns its range. The owner matters only if the simulation has
+    /// disabled that rule.
+    fn may_renew_in(&self, pool: PoolId, prefix: Prefix) -> bool {
+        !is_off(Mechanism::PartnerRenewal)
+            || self
+                .table
+                .ranges()
+                .pool(pool)
+                .is_some_and(|ranges| ranges.may_create(prefix))
     }
 
     /// R2, R6: whether the address cannot be reassigned until this session has seen its lease end. False for leases
@@ -392,10 +434,10 @@ impl Leases {
     /// R11: confirms a restored lease that its client lists in a Renew or Rebind, if that is sufficient.
     pub(crate) fn confirm_renewed(&mut self, now: LocalTime, prefix: Prefix) {
         let records = self.table.records();
-        let is_sufficient =
-            |r: &Record| r.state() == LeaseState::Active && r.confirmation().awaits_renewal();
         if let Some(at) = records.find(prefix)
-            && records.get(at).is_some_and(is_sufficient)
+            && let Some(record) = records.get(at)
+            && record.state() == LeaseState::Active
+            && record.confirmation().awaits_renewal()
             && self.session.may_extend(now)
         {
             self.table.confirm_restored(at);
@@ -419,6 +461,7 @@ impl Leases {
             .records()
             .get(at)
             .map_or(0, |record| record.dirty_at());
+
         self.table.dirty_mut().await_up_to(position);
         let wait = Duration::from_millis(u64::from(wait_ms));
         effects.await_commit(self.session.epoch(), position, wait);
@@ -432,17 +475,18 @@ impl Leases {
             .records()
             .of(prefix)
             .filter(|record| record.state() == LeaseState::Active);
-        let pool = record.and_then(|record| self.table.network().pool(record.pool()));
-        let ia = pool.map(|pool| IaRef {
+        let Some(pool) = record.and_then(|record| self.table.network().pool(record.pool())) else {
+            return false;
+        };
+
+        let ia = IaRef {
             link: pool.link,
             client_hash: None,
             line: None,
             ..ia
-        });
-        ia.is_some_and(|ia| {
-            self.extension(now, ia, prefix, LifetimeHint::default())
-                .is_some()
-        })
+        };
+        self.extension(now, ia, prefix, LifetimeHint::default())
+            .is_some()
     }
 
     /// Records that the client of a lease that was just promised gets its Reconfigure key.
@@ -482,6 +526,7 @@ impl Leases {
         }
     }
 
+    /// The extra fields of a fixed lease's latest promise, or else those of the pool lease.
     pub(crate) fn extra_of(&self, prefix: Prefix) -> Option<Cow<'_, StoredExtra>> {
         self.fixed
             .last_extra(self.table.records(), prefix)
@@ -640,6 +685,7 @@ impl Leases {
         if !self.session.is_loaded() || self.session.is_stopping() {
             return Err(NoRegistration::Unavailable);
         }
+
         let now = self
             .session
             .cluster_time_at_most(now)
@@ -661,12 +707,15 @@ impl Leases {
         listed: impl Iterator<Item = Prefix>,
         message: Option<u64>,
     ) -> HandoverState {
-        let (table, session) = (&self.table, &self.session);
+        let table = &self.table;
+        let session = &self.session;
+
         // The store already has the reservations, and has granted the ranges itself.
         let unknown = listed.filter(|prefix| {
             !table.records().is_reserved(*prefix) && table.owner_of(session, *prefix) != Owner::Me
         });
         let client = client_of(table.records(), duid);
+
         let may_wait =
             session.is_connected() && self.handover.waiting() < self.limits.held_messages_max;
         self.handover

@@ -34,9 +34,11 @@ impl Leases {
             fixed: &self.fixed,
         };
         let pending = self.journal.update(now, unreported);
+
         let collects = self.journal.follows(&self.session);
         self.table.restart_changes(collects);
         self.fixed.restart_changes(collects);
+
         Some(self.journal.pending(pending?))
     }
 
@@ -86,6 +88,7 @@ impl Leases {
         if !self.session.is_connected() || !self.session.may_build_batch() {
             return None;
         }
+
         if self.journal.is_misleading(&self.session) && self.session.in_flight().next().is_none() {
             return Some(LocalTime::ZERO);
         }

@@ -229,6 +229,7 @@ impl Leases {
             .records()
             .counts_of_client(ia)
             .is_some_and(|client| client.active() >= max);
+
         if is_at_limit && let Ok(duid) = Duid::new(ia.duid) {
             self.clients_at_limit
                 .entry(ia.link)

@@ -35,6 +35,7 @@ impl Leases {
     fn remember_session(&mut self, now: LocalTime) {
         if !self.session.epoch().is_none() {
             let earlier = self.session.previous.take();
+            // Until the handover is complete, the next Hello must still describe the lost cluster's state.
             let handing_over = if self.handover.is_pending() {
                 earlier
             } else {
@@ -120,6 +121,7 @@ impl Leases {
             }
             FromStore::Denied(inquiry) => self.claims.apply_denial(now, &inquiry, notifications),
         }
+
         if self.session.is_loaded() {
             self.handover.finish();
             self.answer_postponed_inquiries(now);
@@ -136,6 +138,7 @@ impl Leases {
         if !self.session.on_welcome(now) {
             return;
         }
+
         let after_crash =
             !welcome.supersedes.is_none() && welcome.supersedes != self.session.epoch();
         let is_new_session = welcome.epoch != self.session.epoch();
@@ -150,6 +153,7 @@ impl Leases {
             self.report_after_revert(now, welcome.applied_sequence);
             notifications.push(Notification::Reverted);
         }
+
         if !welcome.resumed {
             self.settle_lost_outcomes(now, welcome.applied_sequence, notifications);
             self.table.start_load();
@@ -158,8 +162,10 @@ impl Leases {
                 self.fixed.finish_host_load(&mut self.table);
             }
         }
+
         self.session.start_stream(welcome);
         self.set_draining(welcome.draining);
+
         if let Some(secret) = &welcome.reconfigure_secret {
             self.handover.kept.secret = Some(secret.clone());
             let requests = welcome.reconfigure_commands;
@@ -168,9 +174,11 @@ impl Leases {
                 requests,
             });
         }
+
         if let Some(network) = &welcome.network {
             self.apply_network(now, network, notifications);
         }
+
         notifications.push(Notification::Welcomed { after_crash });
     }
 
@@ -188,7 +196,8 @@ impl Leases {
                 .mark_superseded(self.session.events_read(), notifications),
             RefusalReason::UnknownSession if !self.session.is_superseded() => {
                 // If the session was still handing over, the earlier snapshot has more than this one would.
-                let (kept, room) = (&self.handover.kept, self.limits.updates_per_batch_max);
+                let kept = &self.handover.kept;
+                let room = self.limits.updates_per_batch_max;
                 if !self.handover.is_pending()
                     && let Some(snapshot) =
                         Snapshot::take(&self.session, &self.table, &self.fixed, kept, now, room)
@@ -199,6 +208,7 @@ impl Leases {
             }
             _ => {}
         }
+
         notifications.push(Notification::ConnectionRefused(refused.clone()));
     }
 
@@ -236,6 +246,7 @@ impl Leases {
         for registration in &chunk.registrations {
             self.table.apply_registration(registration);
         }
+
         if let Some(index) = chunk.done {
             self.finish_load(index, notifications);
         }
@@ -245,6 +256,7 @@ impl Leases {
         if self.session.is_loaded() {
             return;
         }
+
         self.session.mark_load_read(self.table.dirty_mut(), index);
         self.table.finish_load();
         self.lookups.clear();
@@ -257,9 +269,11 @@ impl Leases {
         entry: &StreamEntry,
         notifications: &mut Vec<Notification>,
     ) {
+        // The entry was already applied, or is covered by the load.
         if entry.index <= self.session.events_read() {
             return;
         }
+
         let mut needs_ack = false;
         let mut has_outcome = false;
         for event in &entry.events {
@@ -333,6 +347,7 @@ impl Leases {
                 }
             }
         }
+
         // The store does not wait for entries that contain only batch outcomes. Acknowledging them would produce
         // another outcome, in an endless loop.
         self.session
@@ -375,6 +390,7 @@ impl Leases {
         let Some((first_sent, batch)) = self.session.take_answered(now, outcome.sequence) else {
             return;
         };
+
         if self
             .session
             .cluster_time_at_most(now)
@@ -384,15 +400,17 @@ impl Leases {
             self.clock_jumped(now, Duration::MAX);
             notifications.push(Notification::ClocksStalled);
         }
+
         self.session
             .apply_outcome(self.table.network(), now, first_sent, outcome);
         self.fixed.store_decides_lines = outcome.decides_lines;
+
         let kept = &mut self.handover.kept;
-        (kept.unseen, kept.stamp, kept.network_version) = (
-            outcome.unseen,
-            outcome.stamp,
-            self.table.network().version(),
-        );
+        kept.unseen = outcome.unseen;
+        kept.stamp = outcome.stamp;
+        kept.network_version = self.table.network().version();
+
+        // The store lists only the updates that it has refused.
         let mut refused: Vec<(Prefix, UpdateRefusal)> = outcome
             .refused
             .iter()
@@ -407,6 +425,7 @@ impl Leases {
             };
             self.settle(update, decision, notifications);
         }
+
         self.fixed
             .resolve_claims(self.table.records(), &batch.fixed, notifications);
         self.session
@@ -447,6 +466,7 @@ impl Leases {
         batch: &SessionBatch,
         notifications: &mut Vec<Notification>,
     ) {
+        // R12: the store now refuses versions of the working set that are older than the batch's.
         if !self.session.is_reverted() {
             let pools = self
                 .working_ranges
@@ -454,6 +474,7 @@ impl Leases {
                 .outdate_below(batch.working_set_version);
             notifications.extend(pools.into_iter().map(Notification::RangeGranted));
         }
+
         self.table.ranges_mut().finish_batch(now, batch);
         self.fixed.finish_batch(&batch.fixed);
         if batch.handover.is_some() {

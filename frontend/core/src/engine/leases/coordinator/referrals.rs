@@ -30,6 +30,7 @@ impl Leases {
         if self.can_refer() {
             self.claims.refer(now, referral)
         } else {
+            // The partner cannot be asked. A lease that the client names in the partner's range may be its own.
             referral.is_hint
         }
     }

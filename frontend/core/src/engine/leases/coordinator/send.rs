@@ -21,6 +21,7 @@ impl Leases {
     pub(crate) fn drain(&mut self, now: LocalTime, out: &mut Vec<ToStore>) {
         self.table.work();
         self.table.release_kept(&self.session, now, KEPT_PER_TICK);
+
         self.session.send_handshake(out);
         if let Some(batch) = self
             .journal_request
@@ -29,9 +30,11 @@ impl Leases {
         {
             out.push(ToStore::JournalBatch(batch));
         }
+
         if !self.session.is_connected() {
             return;
         }
+
         self.lookups.drain(out);
         self.fixed.requests.drain(out);
         // Inquiries must precede their batch.
@@ -39,6 +42,7 @@ impl Leases {
         while let Some(batch) = self.next_batch(now) {
             out.push(ToStore::Batch(batch));
         }
+
         if let Some(heartbeat) =
             self.session
                 .take_heartbeat(self.table.network(), now, self.handover.is_pending())
@@ -56,6 +60,7 @@ impl Leases {
         if self.table.has_work() {
             return Some(LocalTime::ZERO);
         }
+
         let for_session = self.session.next_message_at(
             self.table.network(),
             self.table.ranges(),
@@ -65,6 +70,7 @@ impl Leases {
         if self.session.is_stopping() {
             return for_session;
         }
+
         for_session
             .into_iter()
             .chain(self.batch_for_journal_at())
@@ -88,19 +94,12 @@ impl Leases {
         if !self.session.may_build_batch() {
             return None;
         }
-        let queued = self.queued();
+
         if self.session.is_stopping() {
-            if queued.updates > 0 || self.handover.has_more() {
-                return Some(self.make_batch(now, Vec::new(), false));
-            }
-            // Ranges are returned only after the store has acknowledged everything in them.
-            return self.is_fully_synced().then(|| {
-                // The store frees any further ranges of a closed session by itself.
-                let owned = self.table.ranges().owned_by(self.session.epoch());
-                let returned = owned.take(RANGES_PER_BATCH).collect();
-                self.make_batch(now, returned, true)
-            });
+            return self.next_batch_while_stopping(now);
         }
+
+        let queued = self.queued();
         self.session.update_acknowledgeable(self.table.dirty_mut());
         let returned = self.ranges_to_return(now);
         let wants_ranges = self.may_request_ranges()
@@ -122,12 +121,31 @@ impl Leases {
         if !is_due {
             return None;
         }
+
         if self.table.dirty().is_empty() {
             self.session.record_empty_batch(now);
         }
         Some(self.make_batch(now, returned, false))
     }
 
+    /// Reports the remaining updates, and then closes the session.
+    fn next_batch_while_stopping(&mut self, now: LocalTime) -> Option<Arc<SessionBatch>> {
+        if self.queued().updates > 0 || self.handover.has_more() {
+            return Some(self.make_batch(now, Vec::new(), false));
+        }
+
+        // Ranges are returned only after the store has acknowledged everything in them.
+        if !self.is_fully_synced() {
+            return None;
+        }
+
+        // The store frees any further ranges of a closed session by itself.
+        let owned = self.table.ranges().owned_by(self.session.epoch());
+        let returned = owned.take(RANGES_PER_BATCH).collect();
+        Some(self.make_batch(now, returned, true))
+    }
+
+    /// Builds a batch from the queues, and records it as sent.
     fn make_batch(
         &mut self,
         now: LocalTime,
@@ -136,6 +154,7 @@ impl Leases {
     ) -> Arc<SessionBatch> {
         let sequence = self.session.next_sequence();
         let room = self.limits.updates_per_batch_max;
+
         let mut updates = self.table.next_updates(room);
         let sent_before = self.table.dirty().sent_before();
         let adoptions = self.claims.adoptions.next_adoptions(
@@ -145,7 +164,11 @@ impl Leases {
             &updates,
         );
         updates.extend(adoptions);
+
+        // R2: this follows `next_updates`, because an event may be acknowledged only after all
+        // earlier updates.
         self.session.update_acknowledgeable(self.table.dirty_mut());
+
         let requests = if self.may_request_ranges() {
             self.table
                 .ranges_mut()
@@ -153,9 +176,11 @@ impl Leases {
         } else {
             Vec::new()
         };
+
         let fixed = self.fixed.next_updates(room);
         // While updates of fixed leases are still queued, the batch acknowledges no new events either.
         let acked_index = self.session.acked_index(self.fixed.has_unreported());
+
         let batch = Arc::new(SessionBatch {
             epoch: self.session.epoch(),
             sequence,
@@ -170,6 +195,7 @@ impl Leases {
             nonce: nonce(now),
             working_set_version: self.working_ranges.get_mut().version_to_report(now),
         });
+
         self.claims.inquiries.on_batch_built();
         self.session
             .record_sent(now, Arc::clone(&batch), sent_before, &self.limits);
@@ -181,7 +207,9 @@ impl Leases {
     /// The forgotten part of the session may have left promises unreported. These batches therefore end no lease,
     /// acknowledge no event and return no range, and they make the store refuse the session's files.
     pub(super) fn report_after_revert(&mut self, now: LocalTime, applied: UpdateSeq) {
-        let (mut updates, mut fixed, mut registrations) = (Vec::new(), Vec::new(), Vec::new());
+        let mut updates = Vec::new();
+        let mut fixed = Vec::new();
+        let mut registrations = Vec::new();
         for batch in self.session.mark_reverted(applied) {
             updates.extend_from_slice(&batch.updates);
             fixed.extend_from_slice(&batch.fixed);
@@ -189,11 +217,11 @@ impl Leases {
         }
         updates.extend(self.table.next_updates(usize::MAX));
         fixed.extend(self.fixed.next_updates(usize::MAX));
+
         let is_promise = |update: &LeaseUpdate| update.kind == UpdateKind::Promise;
-        let (mut updates, mut fixed) = (
-            updates.into_iter().filter(is_promise),
-            fixed.into_iter().filter(is_promise),
-        );
+        let mut updates = updates.into_iter().filter(is_promise);
+        let mut fixed = fixed.into_iter().filter(is_promise);
+
         let room = self.limits.updates_per_batch_max;
         loop {
             let batch = SessionBatch {
@@ -237,6 +265,7 @@ impl Leases {
         if !self.table.ranges_mut().take_return_check(now) {
             return Vec::new();
         }
+
         let chosen = if self.session.is_draining() {
             let Some(busy) = self.table.busy_ranges(&self.session) else {
                 return Vec::new();
@@ -256,6 +285,7 @@ impl Leases {
             };
             self.table.ranges_mut().choose_returns(now, pools, &busy)
         };
+
         for range in &chosen {
             self.table
                 .ranges_mut()
@@ -271,7 +301,8 @@ impl Leases {
     }
 }
 
-/// A reverted process does not build a batch in the same nanosecond again.
+/// Distinguishes a batch from one with the same number that was built before the machine was reverted. The clock will
+/// not show the same nanosecond again, and 0 means that the nonce is unknown.
 fn nonce(now: LocalTime) -> u64 {
     now.as_nanos().max(1)
 }

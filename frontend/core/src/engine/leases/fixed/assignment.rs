@@ -24,6 +24,44 @@ pub(super) fn matches_ia(binding: &BindingKey, ia: IaRef<'_>) -> bool {
     binding.duid.as_bytes() == ia.duid && binding.iaid == ia.iaid
 }
 
+/// R10: checks that the reservation's access and line admit this client. The caller has matched it to the host.
+fn check_access(
+    reservation: &Reservation,
+    ia: IaRef<'_>,
+    request: FixedRequest<'_>,
+) -> Result<(), NoFixed> {
+    let FixedRequest {
+        is_by_line,
+        line,
+        interface,
+        ..
+    } = request;
+    let is_port = is_for_one_client_of_port(request);
+
+    match &reservation.access {
+        // If the reservation belongs to a line, the line decides first.
+        Access::Open if line == LineMatch::Unclaimed => Err(NoFixed::Unclaimed),
+        Access::Open | Access::Only(_) if line == LineMatch::Other => Err(NoFixed::OtherClient),
+        Access::Paused(_) if line == LineMatch::Other => Err(NoFixed::Withheld),
+        Access::Paused(_) if line == LineMatch::Same => Err(NoFixed::Unclaimed),
+        Access::Only(_) if line == LineMatch::Same && is_by_line => Ok(()),
+
+        // Otherwise the client does.
+        Access::Only(duid) if duid.as_bytes() == ia.duid => Ok(()),
+        Access::Only(_) if reservation.is_same_router(interface) => Ok(()),
+        Access::Open if !is_port => Ok(()),
+        Access::Open => Err(NoFixed::Unclaimed),
+        Access::Paused(duid) if duid.as_bytes() == ia.duid => Err(NoFixed::Unclaimed),
+        Access::Only(_) if is_port || is_by_line => Err(NoFixed::OtherClient),
+        Access::Only(_) | Access::Paused(_) | Access::Nobody => Err(NoFixed::Withheld),
+    }
+}
+
+/// R10: whether the store must choose one of the clients on a port. Partners might choose different ones.
+fn is_for_one_client_of_port(request: FixedRequest<'_>) -> bool {
+    request.host.key.is_port() && !request.is_by_line && !is_off(Mechanism::OneClientPerPort)
+}
+
 impl Fixed {
     /// Computes the lease that a host may be promised for one of its addresses or prefixes. Records nothing.
     ///
@@ -35,48 +73,32 @@ impl Fixed {
         table: &LeaseTable,
         now: LocalTime,
         ia: IaRef<'_>,
-        FixedRequest {
-            host,
-            prefix,
-            is_renewed,
-            is_by_line,
-            line,
-            interface,
-        }: FixedRequest<'_>,
+        request: FixedRequest<'_>,
         lifetimes: LifetimeHint,
     ) -> Result<LeaseTerms, NoFixed> {
+        let FixedRequest { host, prefix, .. } = request;
+
         // During a load, the host may be newer than the reservation.
         let reservation = table
             .records()
             .reservations
             .get(prefix)
-            .filter(|r| r.host.as_ref() == Some(&host.key));
-        let reservation = reservation
-            .filter(|r| !self.has_declined(session, now, ia, r))
+            .filter(|r| r.host.as_ref() == Some(&host.key))
             .ok_or(NoFixed::Withheld)?;
-        if !(reservation.confirmation.is_confirmed()
-            || is_renewed && reservation.confirmation.awaits_renewal())
-        {
+        if self.has_declined(session, now, ia, reservation) {
             return Err(NoFixed::Withheld);
         }
-        let is_port = host.key.is_port() && !is_by_line && !is_off(Mechanism::OneClientPerPort);
-        match &reservation.access {
-            Access::Open if line == LineMatch::Unclaimed => return Err(NoFixed::Unclaimed),
-            Access::Open | Access::Only(_) if line == LineMatch::Other => {
-                return Err(NoFixed::OtherClient);
-            }
-            Access::Paused(_) if line == LineMatch::Other => return Err(NoFixed::Withheld),
-            Access::Paused(_) if line == LineMatch::Same => return Err(NoFixed::Unclaimed),
-            Access::Only(_) if line == LineMatch::Same && is_by_line => {}
 
-            Access::Only(duid) if duid.as_bytes() == ia.duid => {}
-            Access::Only(_) if reservation.is_same_router(interface) => {}
-            Access::Open if !is_port => {}
-            Access::Open => return Err(NoFixed::Unclaimed),
-            Access::Paused(duid) if duid.as_bytes() == ia.duid => return Err(NoFixed::Unclaimed),
-            Access::Only(_) if is_port || is_by_line => return Err(NoFixed::OtherClient),
-            Access::Only(_) | Access::Paused(_) | Access::Nobody => return Err(NoFixed::Withheld),
+        // R11: a restored reservation may since have passed to another client.
+        let is_confirmed = reservation.confirmation.is_confirmed()
+            || (request.is_renewed && reservation.confirmation.awaits_renewal());
+        if !is_confirmed {
+            return Err(NoFixed::Withheld);
         }
+
+        check_access(reservation, ia, request)?;
+
+        // R10: the lease must not run more than one lifetime past the session's autonomy deadline.
         let (extended_from, network) = self
             .extended_from(session, now)
             .zip(table.network().network())
@@ -90,6 +112,7 @@ impl Fixed {
         if valid == Lifetime::ZERO {
             return Err(NoFixed::Unavailable);
         }
+
         Ok(LeaseTerms {
             prefix,
             preferred: terms.preferred.min(valid),
@@ -152,15 +175,19 @@ impl Fixed {
                 LeaseExtra::interface(promise.extra.as_ref()),
             ));
         }
-        let ((binding, state), extra) = match &records.reservations.get(prefix)?.lease {
-            Some(lease) => ((&lease.binding, lease.state), lease.extra.as_ref()),
-            None => (records.binding_and_state(prefix)?, None),
+
+        let (binding, state, extra) = match &records.reservations.get(prefix)?.lease {
+            Some(lease) => (&lease.binding, lease.state, lease.extra.as_ref()),
+            None => {
+                let (binding, state) = records.binding_and_state(prefix)?;
+                (binding, state, None)
+            }
         };
         (state == LeaseState::Active).then(|| (binding, LeaseExtra::interface(extra)))
     }
 
-    /// The line that has a reservation. It keeps it after its lease has ended, because the partner may have assigned it
-    /// again. Only the store passes it to another.
+    /// The line that holds a reservation. The line keeps it after its lease has ended, because the partner may have
+    /// assigned the lease again. Only the store passes the reservation to another line.
     pub(crate) fn line_of<'r>(&self, reservation: &'r Reservation) -> Option<Cow<'r, Holder>> {
         if let Some(promise) = self.new_holders.get(&reservation.prefix)
             && promise.base_version == reservation.since
@@ -181,7 +208,8 @@ impl Fixed {
         )))
     }
 
-    /// Whether the store must choose among the relays that have a host's port. An answer's key names its relay.
+    /// Whether the store must choose among the relays that have a host's port. It need not for the answer to a lookup,
+    /// whose key names its relay.
     pub(crate) fn needs_claim(&self, session: &Session, host: &Host) -> bool {
         // A disconnected frontend may have missed the upgrade, after which the store may have chosen another line.
         (self.store_decides_lines || !session.is_connected()) && host.answer().is_none()
@@ -201,15 +229,16 @@ impl Fixed {
         let Some(reservation) = records.reservations.get(prefix) else {
             return false;
         };
+
         let is_host = host.is_some_and(|host| reservation.host.as_ref() == Some(&host.key));
-        if !is_host
-            && !reservation
-                .lease
-                .as_ref()
-                .is_some_and(|lease| matches_ia(&lease.binding, ia))
-        {
+        let has_lease = reservation
+            .lease
+            .as_ref()
+            .is_some_and(|lease| matches_ia(&lease.binding, ia));
+        if !is_host && !has_lease {
             return false;
         }
+
         if let Some(kind) = kind
             && !session.is_stopping()
             && let Some(update) = fixed_update(session, records, now, kind, ia, prefix)
@@ -239,6 +268,7 @@ impl Fixed {
         let Some(claim) = fixed_update(session, records, now, UpdateKind::Adopt, ia, prefix) else {
             return false;
         };
+
         self.claims.add(now, &claim);
         self.unreported.add(LeaseUpdate { extra, ..claim });
         true
@@ -271,6 +301,7 @@ impl Fixed {
         if !session.may_extend(now) || session.is_superseded() {
             return None;
         }
+
         match self.freshness {
             Freshness::Current | Freshness::OnRequest => Some(last),
             Freshness::Outdated { extended_from } => extended_from,
@@ -278,6 +309,7 @@ impl Fixed {
         }
     }
 
+    /// Whether the IA has declined the reservation within [`DECLINE_BACKOFF`].
     fn has_declined(
         &self,
         session: &Session,
@@ -293,6 +325,7 @@ impl Fixed {
             .lease
             .as_deref()
             .filter(|lease| lease.state == LeaseState::Abandoned);
+
         let last = unreported
             .map(|end| (&end.binding, end.client_last_contact))
             .or(stored.map(|l| (&l.binding, l.state_since)));

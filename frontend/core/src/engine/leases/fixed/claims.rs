@@ -14,9 +14,15 @@ const CLAIMS_MAX: usize = 4096;
 /// Matches the longest time for which a message is held.
 const CLAIM_TTL: Duration = Duration::from_secs(2);
 
+#[derive(Debug)]
+struct Claim {
+    link: LinkId,
+    expires: LocalTime,
+}
+
 #[derive(Debug, Default)]
 pub(super) struct PortClaims {
-    pending: BTreeMap<(Duid, Prefix), (LinkId, LocalTime)>,
+    pending: BTreeMap<(Duid, Prefix), Claim>,
     next_sweep: LocalTime,
 }
 
@@ -24,7 +30,9 @@ impl PortClaims {
     /// Resolves a claim. Returns a notification if it was the client's last.
     pub(super) fn resolve(&mut self, duid: &Duid, prefix: Prefix) -> Option<Notification> {
         let key = (duid.clone(), prefix);
-        let (link, _) = self.pending.remove(&key)?;
+        let Claim { link, .. } = self.pending.remove(&key)?;
+
+        // Claims are ordered by DUID, so any other claim of this client is adjacent.
         let neighbours = [
             self.pending.range(..&key).next_back(),
             self.pending.range(&key..).next(),
@@ -38,13 +46,17 @@ impl PortClaims {
 
     pub(super) fn add(&mut self, now: LocalTime, claim: &LeaseUpdate) {
         if now >= self.next_sweep {
-            self.pending.retain(|_, (_, until)| now < *until);
+            self.pending.retain(|_, pending| now < pending.expires);
             self.next_sweep = now + CLAIM_TTL;
         }
+
         if self.pending.len() < CLAIMS_MAX {
             self.pending.insert(
                 (claim.binding.duid.clone(), claim.prefix),
-                (claim.binding.link, now + CLAIM_TTL),
+                Claim {
+                    link: claim.binding.link,
+                    expires: now + CLAIM_TTL,
+                },
             );
         }
     }

@@ -30,6 +30,7 @@ impl Fixed {
             .flat_map(|batch| &batch.fixed)
             .filter(|update| update.kind == UpdateKind::Promise);
         let sent: BTreeMap<_, _> = sent.map(|update| (update.prefix, update)).collect();
+
         let mut all: Vec<Reservation> = table.records().reservations.in_order().cloned().collect();
         for reservation in &mut all {
             let promise = self
@@ -39,9 +40,11 @@ impl Fixed {
             if let Some(promise) = promise {
                 reservation.lease = Some(Arc::new(promised(promise)));
             }
+
             if is_held_on_other_link(table, reservation) {
                 reservation.access = Access::Nobody;
             }
+
             let is_proven = reservation.confirmation.is_confirmed()
                 && self.may_assign(session, table, now, reservation);
             let lease = reservation
@@ -53,6 +56,7 @@ impl Fixed {
                 // Frontends do not see renewals, so one may just have happened.
                 lease.valid_until = lease.valid_until.max(time.after_lifetime(lease.valid));
             }
+
             if !is_proven {
                 let doubt = if is_unexpired {
                     Confirmation::HandedOver
@@ -65,8 +69,8 @@ impl Fixed {
         all
     }
 
-    /// R10: whether the store would wait for this session before giving the reservation to another client. It would not
-    /// before giving an unclaimed port to its first one.
+    /// R10: whether the store would wait for this session before giving the reservation to another client. The store
+    /// does not wait before giving an unclaimed port to its first client.
     fn may_assign(
         &self,
         session: &Session,
@@ -81,8 +85,10 @@ impl Fixed {
         if self.is_partial() {
             return false;
         }
+
         let is_in_bounds =
             |from| reservation.bounds.valid_after(now.saturating_since(from)) > Lifetime::ZERO;
+
         let setting =
             self.hosts
                 .with_key(key)
@@ -98,12 +104,14 @@ impl Fixed {
             }
             None => key.is_port(),
         };
+
         let is_served = match key.link() {
             "" => true,
             name => network
                 .link_named(name)
                 .is_some_and(|link| network.serves(session.frontend(), link.id)),
         };
+
         !(is_unclaimed && reservation.access == Access::Open)
             && self.extended_from(session, now).is_some_and(is_in_bounds)
             && is_served

@@ -59,6 +59,7 @@ impl Hosts {
             let mut fields = fields;
             fields[KeyField::LinkLayer as usize] = link_layer;
             fields[KeyField::Iaid as usize] = iaid;
+            // The shape needs a field that the message lacks.
             if shape & !HostKey::shape_of(&fields) != 0 {
                 return None;
             }
@@ -66,6 +67,7 @@ impl Hosts {
             HostKey::write(shape, &fields, |part| key.extend_from_slice(part));
             visit(&key)
         };
+
         self.shapes.iter().rev().find_map(|&shape| {
             let link_layers = if KeyField::LinkLayer.is_in(shape) {
                 link_layers
@@ -130,9 +132,11 @@ impl Hosts {
     pub(super) fn put(&mut self, host: &Arc<Host>, load: u32) {
         self.remove_alias(&host.key);
         match host.answer() {
-            Some(answer) => self
-                .by_alias
-                .extend(HostKey::from_bytes(&answer.alias).zip(Some(host.key.clone()))),
+            Some(answer) => {
+                if let Some(alias) = HostKey::from_bytes(&answer.alias) {
+                    self.by_alias.insert(alias, host.key.clone());
+                }
+            }
             None => self.add_shapes_of(&host.key),
         }
         self.from_store.insert(host, load);

@@ -60,12 +60,10 @@ impl Fixed {
 
     /// Drops queued updates and claims at the end of a session.
     pub(super) fn reset(&mut self) {
-        (
-            self.unreported,
-            self.claims,
-            self.withdrawn,
-            self.new_holders,
-        ) = Default::default();
+        self.unreported = Default::default();
+        self.claims = Default::default();
+        self.withdrawn = Default::default();
+        self.new_holders.clear();
     }
 
     /// Invalidates earlier session extensions, because the machine may have been paused.
@@ -133,8 +131,11 @@ impl Fixed {
     }
 
     pub(super) fn start_host_load(&mut self, session: &Session, is_new_session: bool) {
-        (self.is_reload, self.load) = (self.load != 0, self.load.wrapping_add(1));
-        (self.requests, self.hosts.only_from) = Default::default();
+        self.is_reload = self.load != 0;
+        self.load = self.load.wrapping_add(1);
+        self.requests = Default::default();
+        self.hosts.only_from = None;
+
         self.freshness = match self.freshness {
             _ if is_new_session => Freshness::None,
             Freshness::Current => Freshness::Outdated {
@@ -153,8 +154,10 @@ impl Fixed {
                 table.change_reservations(prefix, |reservations| reservations.remove(prefix));
             }
         }
-        (self.freshness, self.requests, self.hosts.only_from) =
-            (Freshness::Current, Default::default(), None);
+
+        self.freshness = Freshness::Current;
+        self.requests = Default::default();
+        self.hosts.only_from = None;
     }
 
     /// Applies the hosts and reservations of a chunk.
@@ -168,17 +171,21 @@ impl Fixed {
             && self.freshness == Freshness::None
         {
             self.hosts.add_shapes(shapes.iter().copied());
-            (self.freshness, self.hosts.only_from) = (Freshness::OnRequest, Some(self.load));
+            self.freshness = Freshness::OnRequest;
+            self.hosts.only_from = Some(self.load);
         }
+
         for event in &chunk.hosts {
             self.apply_host_event(table, event, notifications);
         }
+
         if let Some(tag) = chunk.host_request {
             self.requests.mark_answered(tag);
             notifications.push(Notification::MayAdmit {
                 message: tag.message,
             });
         }
+
         if chunk.hosts_done {
             self.finish_host_load(table);
         }
@@ -199,6 +206,8 @@ impl Fixed {
                 table.change_reservations(new.prefix, |reservations| {
                     reservations.put(Reservation::clone(new), load)
                 });
+
+                // If the store has chosen a client, that client's claim is decided.
                 let chosen = match (&new.access, &new.holder) {
                     (Access::Only(duid), None) => duid,
                     (Access::Open, Some(holder)) => &holder.binding.duid,

@@ -58,12 +58,15 @@ impl UpdateQueue {
             UpdateKind::Release | UpdateKind::Decline => Step::End,
             UpdateKind::Adopt => Step::Claim,
         };
+
         if step == Step::Promise {
             self.updates.remove(&(update.prefix, Step::End));
+
             // Keep the longer promise: the Reply with the shorter one may be lost (R2).
             if let Some(earlier) = self.get(update.prefix, step) {
                 update.valid_until = update.valid_until.max(earlier.valid_until);
                 update.valid = update.valid.max(earlier.valid);
+
                 // A promise to another DUID or IAID of the host stays valid if this one releases the lease.
                 let is_same = earlier.binding == update.binding;
                 update.requested |= is_same && earlier.requested;
@@ -74,6 +77,7 @@ impl UpdateQueue {
                 });
             }
         }
+
         self.changed.add(update.prefix);
         self.updates.insert((update.prefix, step), update);
     }

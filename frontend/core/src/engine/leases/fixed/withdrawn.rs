@@ -61,6 +61,7 @@ impl Fixed {
         else {
             return false;
         };
+
         let clients = &mut self.withdrawn.0;
         if clients.len() >= CLIENTS_MAX {
             clients.retain(|_, withdrawals| {
@@ -72,6 +73,7 @@ impl Fixed {
         if clients.len() >= CLIENTS_MAX {
             return false;
         }
+
         let withdrawals = clients.entry(lease.binding.duid.clone()).or_default();
         if withdrawals
             .iter()
@@ -79,6 +81,7 @@ impl Fixed {
         {
             return true;
         }
+
         let events_read = session.events_read();
         withdrawals.push(Withdrawal {
             binding: lease.binding.clone(),
@@ -103,7 +106,9 @@ impl Fixed {
         let Some(withdrawals) = self.withdrawn.0.get_mut(ia.duid) else {
             return;
         };
-        // An earlier message may have been sent before the client even got the lease.
+
+        // A renewal that arrives within a round trip of the withdrawal may have been sent before the client got the
+        // lease.
         let is_dropped = |withdrawal: &mut Withdrawal| {
             matches_ia(&withdrawal.binding, ia)
                 && withdrawal.peer_address == peer_address
@@ -129,6 +134,7 @@ impl Fixed {
                 });
             }
         }
+
         if withdrawals.is_empty() {
             self.withdrawn.0.remove(ia.duid);
         }
