@@ -50,6 +50,7 @@ impl ClockPair {
     pub fn sample() -> Self {
         const GAP_MAX: Duration = Duration::from_millis(10);
         const TRIES: usize = 4;
+
         let mut pair = Self {
             local: LocalTime::ZERO,
             wall: Duration::ZERO,

@@ -35,13 +35,15 @@ impl FromStr for InterfaceName {
         let name = Pattern::new(text).map(Self).map_err(|_| {
             format!("`{text}` is not a valid pattern: use `*`, `?` or a range such as `[0-9]`")
         })?;
+
         let is_valid = (text.len() <= NAME_LEN_MAX || name.is_pattern())
             && !matches!(text, "" | "." | "..")
             && !text.contains(|c: char| c == '/' || c.is_whitespace() || c.is_control());
-        is_valid.then_some(name).ok_or_else(|| {
-            format!(
+        if !is_valid {
+            return Err(format!(
                 "`{text}` is not a valid interface name: expected 1 to 15 bytes, without `/` or whitespace"
-            )
-        })
+            ));
+        }
+        Ok(name)
     }
 }

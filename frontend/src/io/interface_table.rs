@@ -141,10 +141,10 @@ impl SlotFinder {
     /// The slot of an interface, if it is a configured one.
     pub(super) fn find(&self, interface_index: u32) -> Option<&Slot> {
         let index = Some(NonZeroU32::new(interface_index)?);
-        self.slots.get(
-            self.slots
-                .binary_search_by_key(&index, |slot| slot.health.index)
-                .ok()?,
-        )
+        let position = self
+            .slots
+            .binary_search_by_key(&index, |slot| slot.health.index)
+            .ok()?;
+        self.slots.get(position)
     }
 }

@@ -63,6 +63,7 @@ impl InterfaceMonitor {
                 local,
             });
         }
+
         let names = parse_names(&interfaces)?;
         let mut monitor = Self {
             socket,
@@ -89,6 +90,8 @@ impl InterfaceMonitor {
             .iter()
             .map(|slot| (slot.health.config.name.as_str(), slot))
             .collect();
+
+        // An interface that was deleted recently stays listed, so that it is reported as absent.
         let recent = previous
             .iter()
             .filter(|(_, slot)| slot.absent_scans < ABSENT_SCANS_MAX)
@@ -98,12 +101,15 @@ impl InterfaceMonitor {
             &self.names,
             view.flags.keys().map(String::as_str).chain(recent),
         );
+
         let mut changed = selected.len() != previous.len();
         let mut slots = Vec::new();
         for (entry, config) in selected {
             let old = previous.get(config.name.as_str()).copied();
             let slot = self.scan_one(&view, entry, config, old);
-            let (old, new) = (old.map(|old| &old.health), &slot.health);
+
+            let old = old.map(|old| &old.health);
+            let new = &slot.health;
             if old.is_none_or(|old| {
                 (old.index, old.state, &old.problem) != (new.index, new.state, &new.problem)
             }) {
@@ -113,6 +119,7 @@ impl InterfaceMonitor {
             changed |= old.is_some_and(|old| old.addresses != new.addresses);
             slots.push(slot);
         }
+
         self.table.replace(slots.into(), changed);
         if changed {
             self.waker.wake();
@@ -137,6 +144,7 @@ impl InterfaceMonitor {
                 self.socket.leave(&group, stale.get());
             }
         }
+
         let was_joined = old.is_some_and(|old| old.health.joined && old.health.index == index);
         let membership = index.map(|index| {
             join_all(
@@ -148,11 +156,13 @@ impl InterfaceMonitor {
             )
         });
         let joined = membership == Some(Ok(()));
+
         let state = view.state(&config, index);
         let problem = membership
             .and_then(Result::err)
             .map(|error| error.to_string())
             .or_else(|| problem(state, &config.name));
+
         // An interface loses its addresses when it goes down, but its link must still be reported.
         let addresses = match old {
             Some(old) if state != InterfaceState::Up => old.health.addresses.clone(),
@@ -164,6 +174,7 @@ impl InterfaceMonitor {
         };
         let (errors_received, errors_sent) =
             view.errors.get(&config.name).copied().unwrap_or_default();
+
         Slot {
             health: InterfaceHealth {
                 config,
@@ -199,6 +210,7 @@ impl InterfaceMonitor {
                     self.scan();
                 }
             });
+
         let thread = thread.map_err(|e| SocketError::System {
             operation: "starting the interface monitor thread",
             errno: nix::errno::Errno::from_raw(e.raw_os_error().unwrap_or(0)),
@@ -239,28 +251,24 @@ pub struct Inspection {
 /// Inspects the interfaces that these entries select. Fails if a name is invalid.
 pub fn inspect(entries: &[InterfaceConfig]) -> Result<Vec<Inspection>, SocketError> {
     let view = KernelView::read();
-    let inspect = |(_, config): (usize, InterfaceConfig)| {
+    let names = parse_names(entries)?;
+    let existing = view.flags.keys().map(String::as_str);
+
+    let mut inspections = Vec::new();
+    for (_, config) in expand(entries, &names, existing) {
         let index = index_of(&config.name);
         let missing = view.memberships.as_ref().map(|joined| {
-            let is_joined = |group: &Ipv6Addr| {
-                index.is_some_and(|index| joined.contains(&(index.get(), *group)))
-            };
-            groups(&config).filter(|group| !is_joined(group)).collect()
+            groups(&config)
+                .filter(|group| index.is_none_or(|index| !joined.contains(&(index.get(), *group))))
+                .collect()
         });
-        Inspection {
+        inspections.push(Inspection {
             state: view.state(&config, index),
             name: config.name,
             missing,
-        }
-    };
-    Ok(expand(
-        entries,
-        &parse_names(entries)?,
-        view.flags.keys().map(String::as_str),
-    )
-    .into_iter()
-    .map(inspect)
-    .collect())
+        });
+    }
+    Ok(inspections)
 }
 
 fn parse_names(entries: &[InterfaceConfig]) -> Result<Vec<InterfaceName>, SocketError> {
@@ -279,22 +287,26 @@ fn expand<'n>(
 ) -> Vec<(usize, InterfaceConfig)> {
     let existing: BTreeSet<&str> = existing.collect();
     let mut taken: BTreeSet<&str> = names.iter().map(InterfaceName::as_str).collect();
+
     let mut selected = Vec::new();
     for (entry, (config, name)) in entries.iter().zip(names).enumerate() {
-        let matching = || existing.iter().filter(|found| name.matches(found));
-        if name.is_pattern() && matching().next().is_some() {
-            let own = matching().filter(|found| taken.insert(found));
-            selected.extend(own.map(|found| {
-                (
-                    entry,
-                    InterfaceConfig {
-                        name: (*found).to_owned(),
-                        ..*config
-                    },
-                )
-            }));
-        } else {
+        let mut matching = existing
+            .iter()
+            .filter(|found| name.matches(found))
+            .peekable();
+        if !name.is_pattern() || matching.peek().is_none() {
             selected.push((entry, config.clone()));
+            continue;
+        }
+
+        for &found in matching {
+            if taken.insert(found) {
+                let own = InterfaceConfig {
+                    name: found.to_owned(),
+                    ..*config
+                };
+                selected.push((entry, own));
+            }
         }
     }
     selected
@@ -319,11 +331,10 @@ fn problem(state: InterfaceState, name: &str) -> Option<String> {
     })
 }
 
-fn log_state(
-    InterfaceHealth {
+fn log_state(health: &InterfaceHealth) {
+    let InterfaceHealth {
         config, problem, ..
-    }: &InterfaceHealth,
-) {
+    } = health;
     match problem {
         Some(problem) => {
             // Log reference: An interface in the node file is unavailable. Bring it up or correct
@@ -356,6 +367,7 @@ fn join_all(
         if was_joined && is_member {
             continue;
         }
+
         // If the kernel has dropped a membership, the socket must leave the group first. Otherwise joining fails with
         // "already a member".
         socket.leave(&group, index.get());
@@ -384,7 +396,8 @@ struct KernelView {
 
 impl KernelView {
     fn read() -> Self {
-        let (mut flags, mut addresses) = (BTreeMap::new(), BTreeMap::<_, Vec<_>>::new());
+        let mut flags = BTreeMap::new();
+        let mut addresses = BTreeMap::<_, Vec<_>>::new();
         // IPv4 addresses can have labels such as `eth0:1`, which a pattern must not mistake for interfaces.
         for found in nix::ifaddrs::getifaddrs()
             .into_iter()
@@ -400,6 +413,7 @@ impl KernelView {
                 .extend(address);
             flags.insert(found.interface_name, found.flags);
         }
+
         let errors = std::fs::read_to_string("/proc/thread-self/net/dev").unwrap_or_default();
         let memberships = std::fs::read_to_string("/proc/thread-self/net/igmp6").ok();
         let link_local =
@@ -450,7 +464,8 @@ pub(super) fn parse_link_local_line(line: &str) -> Option<u32> {
     (usable && address.is_unicast_link_local()).then_some(index)
 }
 
-/// A line of `net/dev`: `name: bytes packets errs drop fifo frame compressed multicast` and the same for sending.
+/// Reads a line of `net/dev`: `name: bytes packets errs drop fifo frame compressed multicast`, followed by eight
+/// numbers for sending. Returns the name, and the sum of `errs` and `drop` for receiving and for sending.
 pub(super) fn parse_device_line(line: &str) -> Option<(String, (u64, u64))> {
     let (name, numbers) = line.rsplit_once(':')?;
     let numbers: Vec<u64> = numbers

@@ -103,6 +103,7 @@ impl LinkLayerResolver {
     pub(crate) fn resolve<'p>(&mut self, now: LocalTime, packet: Packet<'p>) -> Option<Packet<'p>> {
         let neighbour = (packet.interface_index, packet.source);
         let mut entry = lookup(&self.netlink, neighbour);
+
         // A probe to any other address could leave the link.
         if entry == Entry::Missing && packet.source.is_unicast_link_local() {
             let target = SocketAddrV6::new(packet.source, DISCARD_PORT, 0, packet.interface_index);
@@ -110,6 +111,9 @@ impl LinkLayerResolver {
                 entry = lookup(&self.netlink, neighbour);
             }
         }
+
+        // A message also waits behind earlier ones from the same sender, so that they stay in
+        // order.
         let must_wait = entry == Entry::Incomplete || self.discoveries.contains_key(&neighbour);
         if !must_wait || self.delayed >= DELAYED_MAX {
             let may_proceed = !must_wait || entry.suffices_for(packet.bytes);
@@ -118,6 +122,7 @@ impl LinkLayerResolver {
                 ..packet
             });
         }
+
         let discovery = self.discoveries.entry(neighbour).or_insert(Discovery {
             since: now,
             poll_at: now,
@@ -154,14 +159,14 @@ impl LinkLayerResolver {
             if now < discovery.poll_at {
                 return true;
             }
-            let (entry, waited) = (
-                lookup(&self.netlink, *neighbour),
-                now.saturating_since(discovery.since),
-            );
+
+            let entry = lookup(&self.netlink, *neighbour);
+            let waited = now.saturating_since(discovery.since);
             if entry == Entry::Incomplete && waited < DELAY_MAX {
                 discovery.poll_at = now + POLL_INTERVAL_MIN.max(waited / 4);
                 return true;
             }
+
             self.delayed -= discovery.messages.len();
             // After a process stall, these messages are as outdated as those in the socket buffer.
             if !is_too_old(waited) {
@@ -189,8 +194,9 @@ impl LinkLayerResolver {
 
 /// Reads one entry with RTM_GETNEIGH (see rtnetlink(7)). The kernel queues its response before `send` returns.
 fn lookup(mut netlink: &Socket, (interface_index, address): Neighbour) -> Entry {
-    // An `nlmsghdr` of 16 bytes, an `ndmsg` of 12 and one attribute.
     let mut request = [0; 48];
+
+    // The `nlmsghdr`: length, type and flags.
     request[..4].copy_from_slice(&48u32.to_ne_bytes());
     request[4..6].copy_from_slice(&libc::RTM_GETNEIGH.to_ne_bytes());
     request[6..8].copy_from_slice(
@@ -198,10 +204,15 @@ fn lookup(mut netlink: &Socket, (interface_index, address): Neighbour) -> Entry 
             .unwrap_or_default()
             .to_ne_bytes(),
     );
+
+    // The `ndmsg`: address family and interface.
     request[16] = libc::AF_INET6.try_into().unwrap_or_default();
     request[20..24].copy_from_slice(&interface_index.to_ne_bytes());
+
+    // The only attribute: length, type and the neighbour's address.
     request[28..32].copy_from_slice([20, libc::NDA_DST].map(u16::to_ne_bytes).as_flattened());
     request[32..].copy_from_slice(&address.octets());
+
     let mut response = [0; 256];
     let len = netlink
         .send(&request)
@@ -211,26 +222,30 @@ fn lookup(mut netlink: &Socket, (interface_index, address): Neighbour) -> Entry 
         .unwrap_or(Entry::Missing)
 }
 
+/// Parses the response to [`lookup`]. Returns `None` if it describes no usable entry.
 fn parse_entry(response: &[u8]) -> Option<Entry> {
+    // The offsets of `nlmsg_type`, `ndm_state` and the first attribute.
+    const MESSAGE_TYPE: usize = 4;
+    const STATE: usize = 24;
+    const ATTRIBUTES: usize = 28;
+
     let field = |at: usize| Some(u16::from_ne_bytes(*response.get(at..)?.first_chunk()?));
-    if field(4)? != libc::RTM_NEWNEIGH {
+    if field(MESSAGE_TYPE)? != libc::RTM_NEWNEIGH {
         return None;
     }
-    match field(24)? {
+
+    match field(STATE)? {
         libc::NUD_NONE | libc::NUD_FAILED => None,
         libc::NUD_INCOMPLETE => Some(Entry::Incomplete),
         libc::NUD_NOARP => Some(Entry::Complete(None)),
         _ => {
-            let mut at = 28;
+            // Each attribute starts with its length and type, and is padded to four bytes.
+            let mut at = ATTRIBUTES;
             while field(at + 2)? != libc::NDA_LLADDR {
                 at += usize::from(field(at)?).max(4).next_multiple_of(4);
             }
-            Some(Entry::Complete(
-                response
-                    .get(at + 4..at + usize::from(field(at)?))?
-                    .try_into()
-                    .ok(),
-            ))
+            let address = response.get(at + 4..at + usize::from(field(at)?))?;
+            Some(Entry::Complete(address.try_into().ok()))
         }
     }
 }

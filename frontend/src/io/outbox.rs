@@ -69,6 +69,7 @@ impl Outbox {
                 path,
             });
         }
+
         let buffer = &mut self.slots[self.len].bytes;
         buffer.clear();
         buffer
@@ -77,24 +78,30 @@ impl Outbox {
     /// Commits the current reply. Returns `false`, and counts it as refused, if the outbox is full or the reply is
     /// empty or longer than [`REPLY_LEN_MAX`].
     pub fn commit(&mut self, path: ReplyPath) -> bool {
-        let (len, bytes) = (self.len, self.bytes);
-        let fits = |reply: &&mut Reply| {
-            let reply_len = reply.bytes.len();
-            (1..=REPLY_LEN_MAX).contains(&reply_len)
-                && bytes + reply_len <= BYTES_MAX
-                && len < REPLIES_MAX
-        };
-        let Some(reply) = self.slots.get_mut(len).filter(fits) else {
+        let fits = self
+            .slots
+            .get(self.len)
+            .is_some_and(|reply| self.has_room_for(reply.bytes.len()));
+        if !fits {
             self.abandon();
             self.refused += 1;
             return false;
-        };
+        }
+
+        let reply = &mut self.slots[self.len];
         reply.path = path;
         self.bytes += reply.bytes.len();
         self.len += 1;
+
         // Clear the next slot, or leftovers from a longer batch would look like an uncommitted reply.
         self.abandon();
         true
+    }
+
+    fn has_room_for(&self, reply_len: usize) -> bool {
+        (1..=REPLY_LEN_MAX).contains(&reply_len)
+            && self.bytes + reply_len <= BYTES_MAX
+            && self.len < REPLIES_MAX
     }
 
     /// Discards the uncommitted reply, for example after an encoding error.
@@ -147,7 +154,8 @@ impl Outbox {
             reply.bytes.clear();
             reply.bytes.shrink_to(BUFFER_KEPT_LEN);
         }
-        (self.len, self.bytes) = (0, 0);
+        self.len = 0;
+        self.bytes = 0;
     }
 
     /// Replies refused since the last call.

@@ -99,6 +99,7 @@ impl PacketLoop {
                 // Best effort: failure only adds latency on a busy machine.
                 scheduler::shorten_slice().ok();
             }
+
             let mut round = Round::new();
             let mut has_backlog = false;
             let mut pause = ReadPause::default();
@@ -110,6 +111,7 @@ impl PacketLoop {
                         .map_err(PacketLoopError::Receive)?;
                     has_backlog = has_more || receiver.has_backlog();
                 }
+
                 let now = clock::now();
                 handler.tick(now, &mut round.out);
                 pause.update(
@@ -117,6 +119,7 @@ impl PacketLoop {
                     self.stats.datagrams_handled.load(Ordering::Relaxed),
                     !round.out.is_empty(),
                 );
+
                 senders.send(&mut round, handler.send_limit(), has_backlog);
             }
             Ok(())
@@ -136,6 +139,7 @@ impl PacketLoop {
         let timeout = deadline.map_or(longest, |deadline| {
             deadline.saturating_since(clock::now()).min(longest)
         });
+
         let mut fds =
             [self.socket.fd(), self.waker.fd()].map(|fd| PollFd::new(fd, PollFlags::POLLIN));
         let polled = if pause.is_some() {
@@ -148,6 +152,7 @@ impl PacketLoop {
             Ok(_) | Err(Errno::EINTR) => {}
             Err(errno) => return Err(PacketLoopError::Wait(errno)),
         }
+
         let [socket_ready, woken] = fds.map(|fd| fd.any().unwrap_or(true));
         if woken {
             self.waker.take();
@@ -183,10 +188,11 @@ impl<H> PacketThread<H> {
 }
 
 fn panic_message(panic: &(dyn std::any::Any + Send)) -> String {
-    let message = panic
-        .downcast_ref::<&str>()
-        .map(|message| (*message).to_owned());
-    message
-        .or_else(|| panic.downcast_ref::<String>().cloned())
-        .unwrap_or_else(|| "no panic message".to_owned())
+    if let Some(message) = panic.downcast_ref::<&str>() {
+        (*message).to_owned()
+    } else if let Some(message) = panic.downcast_ref::<String>() {
+        message.clone()
+    } else {
+        "no panic message".to_owned()
+    }
 }

@@ -105,6 +105,7 @@ impl RecvBatch {
     pub(super) fn receive(&mut self, socket: &ServerSocket) -> Result<usize, Errno> {
         self.envelopes.clear();
         self.init_headers();
+
         // SAFETY: `init_headers` has just pointed every header at its own buffers, with their true lengths. `self` is
         // borrowed mutably, so nothing else references them.
         let received = match unsafe { sys::recvmmsg(socket.fd(), &mut self.headers) } {
@@ -112,6 +113,7 @@ impl RecvBatch {
             Err(Errno::EAGAIN | Errno::EINTR) => return Ok(0),
             Err(errno) => return Err(errno),
         };
+
         let now = SystemTime::now()
             .duration_since(UNIX_EPOCH)
             .unwrap_or_default();
@@ -120,6 +122,7 @@ impl RecvBatch {
             if let Some(drops) = control.drops {
                 self.kernel_drops = drops;
             }
+
             let is_inet6 = header.msg_hdr.msg_namelen as usize >= size_of::<libc::sockaddr_in6>()
                 && i32::from(name.sin6_family) == libc::AF_INET6;
             self.envelopes.push(ReceivedHeader {
@@ -178,6 +181,7 @@ impl RecvBatch {
                 iov_base: buffer.as_mut_ptr().cast(),
                 iov_len: buffer.len(),
             };
+
             let header = &mut header.msg_hdr;
             header.msg_name = std::ptr::from_mut(name).cast();
             header.msg_namelen = SOCKADDR_LEN;
@@ -237,10 +241,8 @@ fn read_control(header: &libc::msghdr) -> ControlData {
             (libc::SOL_SOCKET, libc::SCM_TIMESTAMPNS) => {
                 // SAFETY: the kernel writes a complete timespec for this type, and the read is unaligned.
                 let at = unsafe { data.cast::<libc::timespec>().read_unaligned() };
-                let (secs, nanos) = (
-                    u64::try_from(at.tv_sec).ok(),
-                    u32::try_from(at.tv_nsec).ok(),
-                );
+                let secs = u64::try_from(at.tv_sec).ok();
+                let nanos = u32::try_from(at.tv_nsec).ok();
                 parsed.arrived = secs
                     .zip(nanos)
                     .map(|(secs, nanos)| Duration::new(secs, nanos));
@@ -251,9 +253,11 @@ fn read_control(header: &libc::msghdr) -> ControlData {
             }
             _ => {}
         }
+
         // SAFETY: `control` is a header inside this buffer; null at the end.
         control = unsafe { libc::CMSG_NXTHDR(header, control) };
     }
+
     // If the control buffer was too small, it may hold half a message and cannot be used.
     if header.msg_flags & libc::MSG_CTRUNC != 0 {
         ControlData::default()

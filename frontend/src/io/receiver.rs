@@ -90,6 +90,8 @@ impl<'a> Receiver<'a> {
         let mut received = self.receive()?;
         let stats = self.stats;
         let now = clock::now();
+
+        // Without a backlog, or without a queue, the batch is handled in arrival order.
         let Some(queue) = self
             .queue
             .as_mut()
@@ -107,6 +109,8 @@ impl<'a> Receiver<'a> {
             add(&stats.datagrams_handled, handled);
             return Ok(received == BATCH_LEN);
         };
+
+        // Drain the socket into the queue, so that urgent datagrams can overtake the others.
         enqueue(stats, &self.finder, &self.batch, queue);
         for _ in 1..BATCHES_PER_ROUND_MAX {
             if received < BATCH_LEN {
@@ -117,6 +121,7 @@ impl<'a> Receiver<'a> {
                 enqueue(stats, &self.finder, &self.batch, queue);
             }
         }
+
         self.handle_queued(handler, round);
         Ok(received == BATCH_LEN)
     }
@@ -125,6 +130,7 @@ impl<'a> Receiver<'a> {
     fn handle_queued<H: PacketHandler>(&mut self, handler: &mut H, round: &mut Round) {
         let Some(queue) = &mut self.queue else { return };
         let stats = self.stats;
+
         // Re-read the clock, so that the time spent receiving does not count against the send deadline.
         let now = clock::now();
         let mut handled = 0;
@@ -138,21 +144,22 @@ impl<'a> Receiver<'a> {
                 interface_index,
                 arrival_time,
             } = *envelope;
-            let age = Duration::ZERO;
             let packet = Received {
                 bytes,
                 source,
                 destination,
                 interface_index,
-                age,
+                age: Duration::ZERO,
                 truncated: false,
             };
+
             let replies = round.out.len();
             handler.handle(now, &packet, &mut round.out);
             if round.out.len() > replies {
                 round.arrival_times.push(arrival_time);
             }
         }
+
         add(&stats.datagrams_handled, handled);
         let shed = queue.shed();
         store(&stats.datagrams_shed_full, shed.full);
@@ -171,6 +178,7 @@ impl<'a> Receiver<'a> {
                 return self.check_error_limit(errno);
             }
         };
+
         self.consecutive_errors = 0;
         if received > 0 {
             add(&stats.batches_received, 1);
@@ -245,13 +253,19 @@ fn filter_batch(
     batch: &RecvBatch,
     mut deliver: impl FnMut(&Received<'_>),
 ) {
-    let (mut truncated, mut without_info, mut unlisted, mut not_joined, mut too_old) =
-        (0, 0, 0, 0, 0);
+    let mut truncated = 0;
+    let mut without_info = 0;
+    let mut unlisted = 0;
+    let mut not_joined = 0;
+    let mut too_old = 0;
+
     for packet in batch.iter() {
         let Some(packet) = packet else {
             without_info += 1;
             continue;
         };
+
+        // Linux also delivers multicast from interfaces on which only another process has joined the group.
         let slot = finder.find(packet.interface_index);
         let multicast = packet.destination.is_multicast();
         if multicast
@@ -260,6 +274,7 @@ fn filter_batch(
             not_joined += 1;
             continue;
         }
+
         match slot {
             // Only this thread writes the counter, so no atomic read-modify-write is needed.
             Some(slot) => {
@@ -269,6 +284,7 @@ fn filter_batch(
             }
             None => unlisted += 1,
         }
+
         if packet.truncated {
             truncated += 1;
             continue;
@@ -279,6 +295,7 @@ fn filter_batch(
         }
         deliver(&packet);
     }
+
     add(&stats.datagrams_too_old, too_old);
     add(&stats.datagrams_truncated, truncated);
     add(&stats.datagrams_without_packet_info, without_info);

@@ -37,6 +37,7 @@ pub(super) fn shorten_slice() -> Result<(), Errno> {
     if current.sched_policy != libc::SCHED_OTHER.cast_unsigned() {
         return Ok(());
     }
+
     let updated = libc::sched_attr {
         sched_runtime: SLICE.subsec_nanos().into(),
         ..current

@@ -81,6 +81,7 @@ impl SendBatch {
                 iov_base: reply.as_ptr().cast_mut().cast(),
                 iov_len: reply.len(),
             };
+
             let header = &mut header.msg_hdr;
             header.msg_name = std::ptr::from_mut(name).cast();
             header.msg_namelen = SOCKADDR_LEN;
@@ -100,6 +101,7 @@ impl SendBatch {
         if count == 0 {
             return Ok(0);
         }
+
         // SAFETY: the first `count` headers have just been pointed at the outbox's replies and at slots of `self`,
         // with their true lengths. Both are borrowed until the call returns.
         unsafe { sys::sendmmsg(socket.fd(), &mut self.headers[..count]) }
@@ -115,6 +117,7 @@ fn destination_name(path: &ReplyPath) -> libc::sockaddr_in6 {
         (true, 0) => path.destination.scope_id(),
         (true, index) => index,
     };
+
     libc::sockaddr_in6 {
         sin6_family: ADDRESS_FAMILY,
         sin6_port: path.destination.port().to_be(),

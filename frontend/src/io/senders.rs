@@ -93,14 +93,18 @@ impl Round {
         let out = &self.out;
         let mut position = 0;
         let mut may_wait = true;
+
         // Terminates because, except on EINTR, each iteration advances or uses up the single wait.
         while position < out.len() {
+            // Checked before every system call, because the thread may have stalled since the
+            // previous one (R4).
             if cancellations.load(Ordering::Acquire) != self.cancellations
                 || !self.limit.allows_send()
             {
                 add(&stats.replies_withheld, out.len() - position);
                 break;
             }
+
             match batch.send(socket, out, position) {
                 Ok(sent) => {
                     // The kernel should send at least one reply or fail. Advance regardless, to rule out an infinite
@@ -127,6 +131,7 @@ impl Round {
                 }
             }
         }
+
         self.sent_at = clock::now();
     }
 
@@ -167,9 +172,12 @@ impl<'a> Senders<'a> {
         let rounds = ROUNDS_PER_SENDER * usize::from(workers);
         let (sent_tx, sent) = sync_channel(rounds);
         let cancellations = Arc::new(AtomicU64::new(0));
-        let start = |_| {
+
+        let mut threads = Vec::new();
+        for _ in 0..workers {
             let (thread, rounds_rx) = sync_channel::<Round>(ROUNDS_PER_SENDER);
-            let (sent_tx, cancellations) = (sent_tx.clone(), Arc::clone(&cancellations));
+            let sent_tx = sent_tx.clone();
+            let cancellations = Arc::clone(&cancellations);
             let work = move || {
                 let mut batch = SendBatch::new();
                 for mut round in rounds_rx {
@@ -181,10 +189,10 @@ impl<'a> Senders<'a> {
             };
             Builder::new()
                 .name("sender".to_owned())
-                .spawn_scoped(scope, work)
-                .map(|_| thread)
-        };
-        let threads = (0..workers).map(start).collect::<Result<_, _>>()?;
+                .spawn_scoped(scope, work)?;
+            threads.push(thread);
+        }
+
         let spare = std::iter::repeat_with(Round::new).take(rounds).collect();
         Ok(Self {
             socket,
@@ -204,13 +212,20 @@ impl<'a> Senders<'a> {
             sent.finish(self.stats);
             self.spare.push(sent);
         }
+
+        // The handler no longer trusts its clock, so the deadlines of queued rounds cannot be
+        // trusted either.
         if limit.before == LocalTime::ZERO {
             self.cancellations.fetch_add(1, Ordering::Release);
         }
-        (round.limit, round.cancellations) = (limit, self.cancellations.load(Ordering::Relaxed));
+        round.limit = limit;
+        round.cancellations = self.cancellations.load(Ordering::Relaxed);
+
         if has_backlog && !round.out.is_empty() && self.try_offload(round) {
-            return add(&self.stats.rounds_given_to_senders, 1);
+            add(&self.stats.rounds_given_to_senders, 1);
+            return;
         }
+
         round.send(
             self.socket,
             self.stats,
@@ -225,6 +240,7 @@ impl<'a> Senders<'a> {
         let Some(spare) = self.spare.pop() else {
             return false;
         };
+
         let mut full = std::mem::replace(round, spare);
         for _ in 0..self.threads.len() {
             self.threads.rotate_left(1);
@@ -235,6 +251,8 @@ impl<'a> Senders<'a> {
                 }
             }
         }
+
+        // No worker has room, so the caller gets its round back.
         self.spare.push(std::mem::replace(round, full));
         false
     }

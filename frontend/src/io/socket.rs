@@ -135,6 +135,7 @@ impl ServerSocket {
                     },
                 },
             )?;
+
         with_context(
             "making the socket non-blocking",
             socket.set_nonblocking(true),
@@ -149,6 +150,7 @@ impl ServerSocket {
             "setting IPV6_MULTICAST_HOPS",
             socket.set_multicast_hops_v6(1),
         )?;
+
         setsockopt(&socket, sockopt::Ipv6RecvPacketInfo, &true).map_err(|errno| {
             SocketError::System {
                 operation: "setting IPV6_RECVPKTINFO",
@@ -165,6 +167,7 @@ impl ServerSocket {
                 errno,
             }
         })?;
+
         // Only CAP_NET_ADMIN allows more than net.core.rmem_max. Without it the kernel uses that limit and reports no
         // error.
         if setsockopt(&socket, sockopt::RcvBufForce, &config.receive_buffer_len).is_err() {
@@ -179,6 +182,7 @@ impl ServerSocket {
                 socket.set_send_buffer_size(SEND_BUFFER_LEN),
             )?;
         }
+
         let local = config.local;
         socket
             .bind(&SockAddr::from(local))
@@ -193,6 +197,7 @@ impl ServerSocket {
                     errno,
                 },
             })?;
+
         let bound = with_context("reading the socket's address", socket.local_addr())?;
         // Always IPv6, because the socket is.
         let local = bound.as_socket_ipv6().unwrap_or(local);

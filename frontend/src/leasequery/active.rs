@@ -18,7 +18,7 @@ use leasehold_proto_grpc::feed::{FeedError, Watch};
 use tokio::io::AsyncReadExt;
 use tokio::time::{Instant, sleep};
 
-use super::answer::{Content, EPOCH_SECS, ResponseEncoder, clients};
+use super::answer::{Content, ResponseEncoder, clients};
 use super::connection::{Connection, NO_LINK, NO_STORE, now_unix_secs};
 use super::handler::{Handler, QueryOutcome};
 
@@ -61,15 +61,15 @@ impl SecondBuffer {
     pub(super) fn push(&mut self, chunk: LeasePiece) -> Option<Self> {
         let unix_secs = chunk.unix_ms / 1000;
         let should_flush = unix_secs != self.unix_secs || self.unsent.len() >= UNSENT_MAX;
-        let flushed = should_flush.then(|| {
-            std::mem::replace(
-                self,
-                Self {
-                    unix_secs,
-                    unsent: Vec::new(),
-                },
-            )
-        });
+        let mut flushed = None;
+        if should_flush {
+            let next = Self {
+                unix_secs,
+                unsent: Vec::new(),
+            };
+            flushed = Some(std::mem::replace(self, next));
+        }
+
         self.unsent
             .extend(clients(&chunk.leases).map(<[_]>::to_vec));
         flushed.filter(|flushed| !flushed.unsent.is_empty())
@@ -83,7 +83,7 @@ pub(super) async fn stream(
     selection: &LeaseSelection,
     handler: &Handler,
 ) -> io::Result<()> {
-    let start_secs = encoder.query.times[0].map(|secs| u64::from(secs) + EPOCH_SECS);
+    let start_secs = encoder.query.start_unix_secs;
     let mut watch = handler
         .feed
         .watch(
@@ -91,17 +91,19 @@ pub(super) async fn stream(
             start_secs.map(|secs| From::SinceUnixMs(secs * 1000)),
         )
         .with_whole_clients();
-    let (mut next, mut missing) = (next_chunk(&mut watch).await, None);
+    let mut next = next_chunk(&mut watch).await;
+
+    // If the store no longer has the changes since the start time, say so and stream from the present.
+    let mut missing = None;
     if next == Err(FeedError::TooOld) {
         watch = handler.feed.watch(selection, None).with_whole_clients();
-        (next, missing) = (
-            next_chunk(&mut watch).await,
-            Some((
-                status::DATA_MISSING,
-                "use bulk leasequery for earlier changes",
-            )),
-        );
+        next = next_chunk(&mut watch).await;
+        missing = Some((
+            status::DATA_MISSING,
+            "use bulk leasequery for earlier changes",
+        ));
     }
+
     let mut chunk = match next {
         Ok(chunk) => chunk,
         Err(FeedError::NotConfigured(_)) => {
@@ -121,6 +123,7 @@ pub(super) async fn stream(
                 .await;
         }
     };
+
     handler.count(QueryOutcome::Answered, connection.from, "");
     let mut second = SecondBuffer {
         unix_secs: chunk.unix_ms / 1000,
@@ -135,31 +138,19 @@ pub(super) async fn stream(
             ..Content::default()
         },
     )?;
-    let (mut is_catching_up, mut sent_at) =
-        (start_secs.is_some() && missing.is_none(), Instant::now());
+
+    let mut is_catching_up = start_secs.is_some() && missing.is_none();
+    let mut sent_at = Instant::now();
+    // The second in which the watch first reached the store's latest change.
     let mut present_secs = None;
     loop {
         present_secs = present_secs.or(chunk.is_latest.then_some(chunk.unix_ms / 1000));
         if let Some(flushed) = second.push(chunk) {
-            let mut all = flushed.unsent.iter().peekable();
-            while let Some(client) = all.next() {
-                let unix_secs = if all.peek().is_some() {
-                    flushed.unix_secs
-                } else {
-                    second.unix_secs.min(flushed.unix_secs + 1)
-                };
-                connection.enqueue(
-                    encoder,
-                    msg::LEASEQUERY_DATA,
-                    Content {
-                        unix_secs,
-                        client,
-                        ..Content::default()
-                    },
-                )?;
-            }
+            enqueue_second(connection, encoder, &flushed, second.unix_secs)?;
             sent_at = Instant::now();
         }
+
+        // Catching up is complete once every change up to that point has left the buffer.
         let is_caught_up = is_catching_up
             && present_secs
                 .is_some_and(|present| second.unsent.is_empty() || present < second.unix_secs);
@@ -174,8 +165,12 @@ pub(super) async fn stream(
                     ..Content::default()
                 },
             )?;
-            (is_catching_up, sent_at) = (is_catching_up && !is_caught_up, Instant::now());
+            if is_caught_up {
+                is_catching_up = false;
+            }
+            sent_at = Instant::now();
         }
+
         connection.flush(SEND_TIMEOUT).await?;
         chunk = tokio::select! {
             // The requestor closed the connection or sent unexpected data.
@@ -191,4 +186,29 @@ pub(super) async fn stream(
             },
         };
     }
+}
+
+/// Queues the changes of one second. `next_unix_secs` is the second that is being buffered now.
+fn enqueue_second(
+    connection: &mut Connection,
+    encoder: &ResponseEncoder<'_>,
+    flushed: &SecondBuffer,
+    next_unix_secs: u64,
+) -> io::Result<()> {
+    let mut all = flushed.unsent.iter().peekable();
+    while let Some(client) = all.next() {
+        // The last message lets the requestor resume from the next second, unless this one was flushed early.
+        let unix_secs = if all.peek().is_some() {
+            flushed.unix_secs
+        } else {
+            next_unix_secs.min(flushed.unix_secs + 1)
+        };
+        let content = Content {
+            unix_secs,
+            client,
+            ..Content::default()
+        };
+        connection.enqueue(encoder, msg::LEASEQUERY_DATA, content)?;
+    }
+    Ok(())
 }

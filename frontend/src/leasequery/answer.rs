@@ -5,12 +5,10 @@ use leasehold_proto::convert;
 use leasehold_proto::types::{Duid, Prefix};
 use leasehold_proto::v1::{self, HeldLease};
 
-use super::query::{Query, Status};
+use super::query::{EPOCH_SECS, Query, Status};
 use leasehold_frontend_core::codec::wire::{msg, opt};
 use leasehold_frontend_core::codec::{EncodeError, LeaseTimes, RelayChain, Writer};
 
-/// The DHCPv6 epoch, 2000-01-01, in Unix seconds.
-pub(super) const EPOCH_SECS: u64 = 946_684_800;
 /// Maximum leases per Client Data option, so that it fits any message even with relay data and a name.
 pub(super) const LEASES_MAX: usize = 1024;
 /// Relay options that a requestor can request. The innermost relay's value wins.
@@ -52,6 +50,7 @@ pub(super) fn clients(leases: &[HeldLease]) -> impl Iterator<Item = &[HeldLease]
 /// Drops expired leases. In a query by address, drops them all unless a valid lease covers that address.
 pub(super) fn retain_valid(leases: &mut Vec<HeldLease>, selection: &v1::LeaseSelection) {
     leases.retain(|lease| lease.valid_left_secs > 0);
+
     if let Some(v1::lease_selection::By::Address(bytes)) = &selection.by {
         let address = convert::address(bytes, "address").map(Prefix::address);
         let covers_address = |lease: &HeldLease| {
@@ -92,11 +91,15 @@ impl ResponseEncoder<'_> {
         if !content.links.is_empty() {
             out.option(opt::LQ_CLIENT_LINK, content.links)?;
         }
+
+        // The lease with the most recent contact provides the client's DUID, last transaction time
+        // and relay data.
         let Some(latest) = content.client.iter().min_by_key(|lease| lease.silent_secs) else {
             return Ok(());
         };
         out.begin_option(opt::CLIENT_DATA)?;
         out.option(opt::CLIENT_ID, &latest.duid)?;
+
         for lease in content.client {
             let Some(prefix) = prefix_of(lease) else {
                 continue;
@@ -111,6 +114,7 @@ impl ResponseEncoder<'_> {
             }
         }
         out.option(opt::CLT_TIME, &latest.silent_secs.to_be_bytes())?;
+
         if self.includes_option(opt::CLIENT_FQDN)
             && let Some(name) = content.client.iter().find_map(|lease| lease.name.as_ref())
             && let Ok(encoded) = encode_name(&name.fqdn)
@@ -135,6 +139,7 @@ impl ResponseEncoder<'_> {
             return Ok(());
         };
         let levels = chain.levels();
+
         for code in RELAY_OPTIONS
             .into_iter()
             .filter(|code| self.includes_option(*code))
@@ -147,11 +152,15 @@ impl ResponseEncoder<'_> {
                 out.option(code, data)?;
             }
         }
+
         // Leases written by the first release lack the relay's address.
         let source = <[u8; 16]>::try_from(&relay.source_address[..]).unwrap_or_default();
         if !self.includes_option(opt::LQ_RELAY_DATA) {
             return Ok(());
         }
+
+        // Rebuild the nested Relay-forward messages, without the client's message and the withheld
+        // options.
         out.begin_option(opt::LQ_RELAY_DATA)?;
         out.raw(&source)?;
         for (depth, level) in levels.iter().enumerate() {

@@ -45,9 +45,13 @@ impl ConnectionLimit {
 
     /// Returns `None` if every connection is busy with a query.
     pub(super) async fn admit(&self) -> Option<OwnedSemaphorePermit> {
+        // At the limit, one idle connection is asked to close.
         self.evictions
             .add_permits(usize::from(self.free.available_permits() == 0));
         let permit = timeout(2 * IDLE_AFTER, Arc::clone(&self.free).acquire_owned()).await;
+
+        // Withdraw the request if no connection has taken it, or one would be closed needlessly
+        // later.
         self.evictions.forget_permits(1);
         permit.ok()?.ok()
     }
@@ -95,11 +99,9 @@ impl Connection {
     ) -> io::Result<()> {
         let mut message = Vec::new();
         write(&mut Writer::new(&mut message, u16::MAX.into())).map_err(io::Error::other)?;
-        self.unsent.extend(
-            u16::try_from(message.len())
-                .map_err(io::Error::other)?
-                .to_be_bytes(),
-        );
+
+        let len = u16::try_from(message.len()).map_err(io::Error::other)?;
+        self.unsent.extend(len.to_be_bytes());
         self.unsent.append(&mut message);
         Ok(())
     }

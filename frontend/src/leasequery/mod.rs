@@ -42,11 +42,17 @@ impl Leasequery {
     /// Starts the service on the frontend's address. The returned [`UdpQueries`] belongs on the packet thread.
     pub(crate) fn start(
         config: LeasequeryConfig,
-        (frontend, address): (FrontendId, SocketAddrV6),
-        (stores, security): (&[String], &Security),
+        frontend: FrontendId,
+        address: SocketAddrV6,
+        stores: &[String],
+        security: &Security,
         waker: Waker,
     ) -> Result<(Self, UdpQueries), String> {
-        config.tls.as_ref().map(tls::acceptor).transpose()?;
+        // Each connection loads the TLS files again. Loading them here reports a mistake at startup.
+        if let Some(files) = &config.tls {
+            tls::acceptor(files)?;
+        }
+
         let runtime = tokio::runtime::Builder::new_multi_thread()
             .worker_threads(1)
             .thread_name("leasequery")
@@ -59,6 +65,7 @@ impl Leasequery {
             runtime: Some(runtime),
             counts: Arc::default(),
         };
+
         let _guard = handle.enter();
         let feed = Feed::new(stores, security).map_err(|error| error.to_string())?;
         let (network_tx, network) = watch::channel(None);
@@ -71,11 +78,13 @@ impl Leasequery {
             network,
             counts: Arc::clone(&service.counts),
         });
+
         if handler.config.bulk {
             let listener = tcp::listen(address)
                 .map_err(|error| format!("cannot listen on TCP {address}: {error}"))?;
             handle.spawn(tcp::serve(listener, Arc::clone(&handler)));
         }
+
         Ok((
             service,
             UdpQueries::new(handler, handle.clone(), network_tx, waker),

@@ -7,6 +7,9 @@ use leasehold_frontend_core::codec::options::OptionBudget;
 use leasehold_frontend_core::codec::wire::{DUID_LEN_MAX, DUID_LEN_MIN, msg, opt, status};
 use leasehold_frontend_core::codec::{Options, TransactionId};
 
+/// The DHCPv6 epoch, 2000-01-01, in Unix seconds.
+pub(super) const EPOCH_SECS: u64 = 946_684_800;
+
 const BY_ADDRESS: u8 = 1;
 const BY_CLIENT_ID: u8 = 2;
 const BY_RELAY_ID: u8 = 3;
@@ -23,8 +26,9 @@ pub(super) struct Query<'m> {
     pub(super) server_id: Option<&'m [u8]>,
     /// The requested leases, or the status with which to refuse the query.
     pub(super) selection: Result<LeaseSelection, Status>,
-    /// Start time and end time, in seconds since 2000.
-    pub(super) times: [Option<u32>; 2],
+    /// The period that the requestor is interested in, if it is limited.
+    pub(super) start_unix_secs: Option<u64>,
+    pub(super) end_unix_secs: Option<u64>,
     /// The Option Requests at the top level and inside the query option.
     requests: [&'m [u8]; 2],
 }
@@ -36,15 +40,19 @@ impl<'m> Query<'m> {
         let mut budget = OptionBudget::new();
         let options = Options::parse(rest, &mut budget).ok()?;
         let requestor = options.first(opt::CLIENT_ID).filter(|duid| is_duid(duid))?;
+
         let query = options.first(opt::LQ_QUERY);
         let is_active = kind == msg::ACTIVE_LEASEQUERY && is_on_tcp;
         if !is_active && (kind != msg::LEASEQUERY || query.is_none()) {
             return None;
         }
+
+        // The query option holds a query type, a link-address and further options.
         let parts = query.and_then(|query| {
             let ([query_type, link @ ..], rest) = query.split_first_chunk::<17>()?;
             Some((*query_type, link, Options::parse(rest, &mut budget).ok()?))
         });
+
         // RFC 7653 does not specify whether the times and Option Request go at the top level or inside the query.
         let both = [
             options,
@@ -52,13 +60,14 @@ impl<'m> Query<'m> {
                 .map(|(.., query_options)| query_options)
                 .unwrap_or_default(),
         ];
-        let times = [opt::LQ_START_TIME, opt::LQ_END_TIME]
+        let [start, end] = [opt::LQ_START_TIME, opt::LQ_END_TIME]
             .map(|code| both.iter().find_map(|options| options.first(code)));
+
         let selection = match parts {
-            _ if times.iter().flatten().any(|time| time.len() != 4) => {
+            _ if [start, end].iter().flatten().any(|time| time.len() != 4) => {
                 Err(malformed("a time option must be 4 bytes long"))
             }
-            _ if is_active && times[1].is_some() => {
+            _ if is_active && end.is_some() => {
                 Err(malformed("an active leasequery must not have an end time"))
             }
             Some((query_type, link, query_options)) => {
@@ -67,12 +76,14 @@ impl<'m> Query<'m> {
             None if query.is_some() => Err(malformed("malformed query option")),
             None => Ok(LeaseSelection::default()),
         };
+
         Some(Self {
             transaction_id: TransactionId(*id),
             requestor,
             server_id: options.first(opt::SERVER_ID),
             selection,
-            times: times.map(|time| Some(u32::from_be_bytes(time?.try_into().ok()?))),
+            start_unix_secs: start.and_then(parse_time),
+            end_unix_secs: end.and_then(parse_time),
             requests: both.map(|options| options.first(opt::ORO).unwrap_or_default()),
         })
     }
@@ -82,6 +93,12 @@ impl<'m> Query<'m> {
             .iter()
             .any(|codes| codes.as_chunks::<2>().0.contains(&code.to_be_bytes()))
     }
+}
+
+/// Converts a time option, which counts from the DHCPv6 epoch, to Unix seconds.
+fn parse_time(data: &[u8]) -> Option<u64> {
+    let secs = u32::from_be_bytes(data.try_into().ok()?);
+    Some(u64::from(secs) + EPOCH_SECS)
 }
 
 fn is_duid(bytes: &[u8]) -> bool {
@@ -110,15 +127,16 @@ fn selection(
             .map(<[u8]>::to_vec)
             .ok_or(malformed(reason))
     };
+
     let by = match query_type {
-        BY_ADDRESS => Some(By::Address(
-            required(
+        BY_ADDRESS => {
+            let option = required(
                 opt::IA_ADDR,
                 |data| data.len() >= 24,
                 "missing or invalid IA Address",
-            )?[..16]
-                .to_vec(),
-        )),
+            )?;
+            Some(By::Address(option[..16].to_vec()))
+        }
         BY_CLIENT_ID => Some(By::Duid(required(
             opt::CLIENT_ID,
             is_duid,
@@ -148,6 +166,7 @@ fn selection(
             ));
         }
     };
+
     Ok(LeaseSelection {
         by,
         link_address,

@@ -15,7 +15,7 @@ use tokio::io::AsyncWriteExt;
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::time::{sleep, timeout};
 
-use super::answer::{Content, EPOCH_SECS, ResponseEncoder, clients, retain_valid};
+use super::answer::{Content, ResponseEncoder, clients, retain_valid};
 use super::connection::{Connection, DATA_TIMEOUT, NO_LINK, NO_STORE, now_unix_secs};
 use super::handler::{Handler, QueryOutcome};
 use super::query::Query;
@@ -39,7 +39,9 @@ pub(super) async fn serve(listener: TcpListener, handler: Arc<Handler>) {
             sleep(ACCEPT_RETRY_DELAY).await;
             continue;
         };
-        let (handler, from) = (Arc::clone(&handler), *from.ip());
+
+        let handler = Arc::clone(&handler);
+        let from = *from.ip();
         if !handler.allows(from) {
             handler.count(
                 QueryOutcome::NotAllowed,
@@ -68,11 +70,14 @@ async fn handle_connection(stream: TcpStream, from: Ipv6Addr, handler: &Handler)
         from,
         unsent: Vec::new(),
     };
-    let (mut first, mut chain) = (Some(connection.read(&handler.limit).await?), None);
+
+    let mut first = Some(connection.read(&handler.limit).await?);
+    let mut chain = None;
     if let Some(&[msg::START_TLS, a, b, c, ..]) = first.as_deref() {
         (connection, chain) = start_tls(connection, TransactionId([a, b, c]), handler).await?;
         first = None;
     }
+
     match (&handler.config.tls, chain) {
         (Some(files), Some(chain)) => tokio::select! {
             biased;
@@ -118,17 +123,15 @@ async fn start_tls(
     id: TransactionId,
     handler: &Handler,
 ) -> io::Result<(Connection, Option<Vec<CertificateDer<'static>>>)> {
-    let acceptor = handler
-        .config
-        .tls
-        .as_ref()
-        .map(tls::acceptor)
-        .and_then(|read| {
-            read.inspect_err(|reason| {
-                handler.count(QueryOutcome::NotAllowed, connection.from, reason)
-            })
-            .ok()
-        });
+    let acceptor = match handler.config.tls.as_ref().map(tls::acceptor) {
+        Some(Ok(acceptor)) => Some(acceptor),
+        Some(Err(reason)) => {
+            handler.count(QueryOutcome::NotAllowed, connection.from, reason);
+            None
+        }
+        None => None,
+    };
+
     connection.frame(|out| {
         out.message(msg::REPLY, id)?;
         if acceptor.is_none() {
@@ -144,6 +147,7 @@ async fn start_tls(
     let Some(acceptor) = acceptor else {
         return Ok((connection, None));
     };
+
     let Connection {
         stream,
         from,
@@ -157,6 +161,7 @@ async fn start_tls(
     let stream = stream.inspect_err(|error| {
         handler.count(QueryOutcome::NotAllowed, from, format_args!("TLS: {error}"))
     })?;
+
     let chain = stream.get_ref().1.peer_certificates().map(<[_]>::to_vec);
     Ok((
         Connection {
@@ -187,6 +192,7 @@ async fn answer(
         );
         return Ok(false);
     };
+
     let encoder = ResponseEncoder {
         query,
         server,
@@ -206,6 +212,7 @@ async fn answer(
         }
         Ok(selection) => return bulk(connection, &encoder, selection, handler).await,
     };
+
     handler.count(QueryOutcome::Answered, connection.from, "");
     connection
         .send_status(&encoder, msg::LEASEQUERY_REPLY, refusal, now_unix_secs())
@@ -213,17 +220,19 @@ async fn answer(
     Ok(!is_active)
 }
 
+/// Answers a Bulk Leasequery. Returns whether the connection stays open.
 async fn bulk(
     connection: &mut Connection,
     encoder: &ResponseEncoder<'_>,
     selection: &LeaseSelection,
     handler: &Handler,
 ) -> io::Result<bool> {
-    let (mut kind, mut unix_secs) = (msg::LEASEQUERY_REPLY, now_unix_secs());
-    let [start, end] = encoder
-        .query
-        .times
-        .map(|time| time.map(|secs| u64::from(secs) + EPOCH_SECS));
+    // The first message is a Reply, and the following ones are Data.
+    let mut kind = msg::LEASEQUERY_REPLY;
+    let mut unix_secs = now_unix_secs();
+    let start = encoder.query.start_unix_secs;
+    let end = encoder.query.end_unix_secs;
+
     let mut chunks = handler.feed.query(selection).await;
     let error = loop {
         let next = match &mut chunks {
@@ -235,6 +244,7 @@ async fn bulk(
             Ok(None) => break None,
             Err(error) => break Some(error),
         };
+
         unix_secs = chunk.unix_ms / 1000;
         retain_valid(&mut chunk.leases, selection);
         let is_in_period = |lease: &HeldLease| {
@@ -257,6 +267,7 @@ async fn bulk(
         }
         connection.flush(DATA_TIMEOUT).await?;
     };
+
     let status = error.as_ref().map(|error| {
         if matches!(error, FeedError::NotConfigured(_)) {
             NO_LINK
@@ -270,6 +281,8 @@ async fn bulk(
         }
         _ => handler.count(QueryOutcome::Answered, connection.from, ""),
     }
+
+    // If no lease was sent, the Reply is the whole response.
     let last = if kind == msg::LEASEQUERY_REPLY {
         kind
     } else {

@@ -1,7 +1,7 @@
 //! Mutual TLS with requestors (LQ-12). Any CA can be configured, and certificates need no role.
 
 use std::os::unix::fs::MetadataExt;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -23,14 +23,11 @@ fn read_pem<T: PemObject>(file: &Path, expected: &str) -> Result<Vec<T>, String>
     let text = pem_text(
         std::fs::read(file).map_err(|error| format!("cannot read {}: {error}", file.display()))?,
     );
-    let items = T::pem_slice_iter(&text).collect::<Result<Vec<T>, Error>>();
-    let items = items.and_then(|items| {
-        if items.is_empty() {
-            Err(Error::NoItemsFound)
-        } else {
-            Ok(items)
-        }
-    });
+
+    let items = match T::pem_slice_iter(&text).collect::<Result<Vec<T>, Error>>() {
+        Ok(items) if items.is_empty() => Err(Error::NoItemsFound),
+        items => items,
+    };
     items.map_err(|error| {
         format!(
             "{}: {}",
@@ -46,12 +43,11 @@ fn verifier(
 ) -> Result<Arc<dyn ClientCertVerifier>, String> {
     let mut roots = RootCertStore::empty();
     roots.add_parsable_certificates(read_pem(&files.ca, "certificate")?);
-    let revoked = files
-        .crl
-        .as_ref()
-        .map(|file| read_pem(file, "revocation list"))
-        .transpose()?
-        .unwrap_or_default();
+    let revoked = match &files.crl {
+        Some(file) => read_pem(file, "revocation list")?,
+        None => Vec::new(),
+    };
+
     let verifier = WebPkiClientVerifier::builder_with_provider(roots.into(), Arc::clone(provider))
         .with_crls(revoked)
         .only_check_end_entity_revocation();
@@ -66,15 +62,12 @@ pub(super) async fn wait_for_rejection(
     files: &TlsFiles,
     chain: &[CertificateDer<'_>],
 ) -> rustls::Error {
-    let (provider, accepted_at) = (Arc::new(default_provider()), UnixTime::now());
+    let provider = Arc::new(default_provider());
+    let accepted_at = UnixTime::now();
+
     let mut checked = None;
     loop {
-        let changed = |file: &PathBuf| {
-            file.metadata()
-                .ok()
-                .map(|data| (data.ctime(), data.ctime_nsec()))
-        };
-        let stamps = Some((changed(&files.ca), files.crl.as_ref().map(changed)));
+        let stamps = Some((changed_at(&files.ca), files.crl.as_deref().map(changed_at)));
         if stamps != checked
             && let (Ok(verifier), Some((leaf, intermediates))) =
                 (verifier(files, &provider), chain.split_first())
@@ -88,20 +81,26 @@ pub(super) async fn wait_for_rejection(
     }
 }
 
+/// When a file was last changed, in seconds and nanoseconds.
+fn changed_at(file: &Path) -> Option<(i64, i64)> {
+    let metadata = file.metadata().ok()?;
+    Some((metadata.ctime(), metadata.ctime_nsec()))
+}
+
 /// Loads the TLS files. Called for each connection, so they can change without a restart.
 pub(super) fn acceptor(files: &TlsFiles) -> Result<TlsAcceptor, String> {
     let provider = Arc::new(default_provider());
     let verifier = verifier(files, &provider)?;
-    let (chain, key) = (
-        read_pem(&files.cert, "certificate")?,
-        read_pem::<PrivateKeyDer<'static>>(&files.key, "private key")?.remove(0),
-    );
-    let config =
-        ServerConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
-    let config = config.and_then(|config| {
-        config
-            .with_client_cert_verifier(verifier)
-            .with_single_cert(chain, key)
-    });
-    Ok(Arc::new(config.map_err(|error| format!("{}: {error}", files.cert.display()))?).into())
+    let chain = read_pem(&files.cert, "certificate")?;
+    let key = read_pem::<PrivateKeyDer<'static>>(&files.key, "private key")?.remove(0);
+
+    let config = ServerConfig::builder_with_provider(provider)
+        .with_safe_default_protocol_versions()
+        .and_then(|builder| {
+            builder
+                .with_client_cert_verifier(verifier)
+                .with_single_cert(chain, key)
+        })
+        .map_err(|error| format!("{}: {error}", files.cert.display()))?;
+    Ok(Arc::new(config).into())
 }

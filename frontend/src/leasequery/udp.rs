@@ -59,7 +59,9 @@ impl UdpQueries {
         if type_of(packet.bytes) != Some(msg::LEASEQUERY) {
             return false;
         }
-        let (handler, from) = (&self.handler, *packet.source.ip());
+
+        let handler = &self.handler;
+        let from = *packet.source.ip();
         if !handler.allows(from) {
             handler.count(
                 QueryOutcome::NotAllowed,
@@ -72,6 +74,7 @@ impl UdpQueries {
             handler.count(QueryOutcome::Overload, from, "too many queries are pending");
             return true;
         };
+
         let path = ReplyPath {
             destination: SocketAddrV6::new(from, packet.source.port(), 0, 0),
             interface_index: if from.is_unicast_link_local() {
@@ -81,28 +84,24 @@ impl UdpQueries {
             },
             source: (!packet.destination.is_multicast()).then_some(packet.destination),
         };
-        let (handler, bytes, waker) = (
-            Arc::clone(handler),
-            packet.bytes.to_vec(),
-            self.waker.clone(),
-        );
+
+        let handler = Arc::clone(handler);
+        let bytes = packet.bytes.to_vec();
+        let waker = self.waker.clone();
         self.runtime.spawn(async move {
-            let timed_out = |_| {
-                Err((
-                    QueryOutcome::NoStore,
-                    "timed out waiting for the store".to_owned(),
-                ))
-            };
-            match tokio::time::timeout(ANSWER_TIMEOUT, answer(&handler, &bytes, path))
-                .await
-                .unwrap_or_else(timed_out)
-            {
-                Ok(answer) => {
+            let result = tokio::time::timeout(ANSWER_TIMEOUT, answer(&handler, &bytes, path)).await;
+            match result {
+                Ok(Ok(answer)) => {
                     handler.count(QueryOutcome::Answered, from, "");
                     permit.send(answer);
                     waker.wake();
                 }
-                Err((outcome, reason)) => handler.count(outcome, from, reason),
+                Ok(Err((outcome, reason))) => handler.count(outcome, from, reason),
+                Err(_) => handler.count(
+                    QueryOutcome::NoStore,
+                    from,
+                    "timed out waiting for the store",
+                ),
             }
         });
         true
@@ -113,6 +112,8 @@ impl UdpQueries {
         if self.network_tx.borrow().as_ref().map(Arc::as_ptr) != network.map(Arc::as_ptr) {
             self.network_tx.send_replace(network.cloned());
         }
+
+        // An answer may be sent to two ports, so it needs room for two replies.
         while out.remaining() > 1
             && let Ok((answer, mut path)) = self.answers.try_recv()
         {
@@ -134,8 +135,10 @@ async fn leases(
     handler: &Handler,
     selection: &LeaseSelection,
 ) -> Result<(Vec<HeldLease>, u64), FeedError> {
-    let (mut chunks, mut leases, mut unix_secs) =
-        (handler.feed.query(selection).await?, Vec::new(), 0);
+    let mut chunks = handler.feed.query(selection).await?;
+
+    let mut leases = Vec::new();
+    let mut unix_secs = 0;
     while let Some(mut chunk) = chunks.next().await? {
         retain_valid(&mut chunk.leases, selection);
         unix_secs = chunk.unix_ms / 1000;
@@ -150,11 +153,12 @@ async fn answer(
     mut path: ReplyPath,
 ) -> Result<(Vec<u8>, ReplyPath), (QueryOutcome, String)> {
     let discarded = |reason: &str| (QueryOutcome::Discarded, reason.to_owned());
-    let is_relayed = bytes.first() == Some(&msg::RELAY_FORWARD);
-    let chain = is_relayed.then(|| RelayChain::decode(bytes, &mut OptionBudget::new()));
-    let chain = chain
-        .transpose()
-        .map_err(|_| discarded("malformed relay message"))?;
+
+    let mut chain = None;
+    if bytes.first() == Some(&msg::RELAY_FORWARD) {
+        let decoded = RelayChain::decode(bytes, &mut OptionBudget::new());
+        chain = Some(decoded.map_err(|_| discarded("malformed relay message"))?);
+    }
     if let Some(chain) = &chain {
         if !handler.allows(chain.client_address()) {
             return Err((
@@ -168,6 +172,7 @@ async fn answer(
         path.destination
             .set_port(chain.reply_port(path.destination.port()));
     }
+
     let query = Query::parse(chain.as_ref().map_or(bytes, RelayChain::payload), false);
     let query = query.ok_or_else(|| {
         discarded("the message is malformed, or its Client ID or query option is missing")
@@ -177,6 +182,7 @@ async fn answer(
             "the query is addressed to another server, or no network configuration is loaded yet",
         )
     })?;
+
     let found = match &query.selection {
         Err(status) => Err(*status),
         Ok(selection) => match leases(handler, selection).await {
@@ -189,6 +195,8 @@ async fn answer(
     let (leases, unix_secs) = found
         .as_ref()
         .map_or((&[][..], 0), |(leases, unix_secs)| (leases, *unix_secs));
+
+    // If the leases are on several links, the response lists those links instead of the leases.
     let on_links: Vec<_> = leases
         .chunk_by(|one, other| one.link == other.link)
         .collect();
@@ -211,14 +219,13 @@ async fn answer(
             ..content
         },
     };
-    let (encoder, mut out) = (
-        ResponseEncoder {
-            query: &query,
-            server,
-            withheld: &handler.config.withheld,
-        },
-        Vec::new(),
-    );
+
+    let encoder = ResponseEncoder {
+        query: &query,
+        server,
+        withheld: &handler.config.withheld,
+    };
+    let mut out = Vec::new();
     let mut writer = Writer::new(&mut out, REPLY_LEN_MAX);
     let write = |writer: &mut Writer<'_>| encoder.write(msg::LEASEQUERY_REPLY, content, writer);
     match &chain {

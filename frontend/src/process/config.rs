@@ -120,6 +120,7 @@ impl FrontendInterface {
                 link = None;
             }
         }
+
         Interface {
             index: found.index.map_or(0, NonZeroU32::get),
             name: found.config.name,

@@ -120,12 +120,16 @@ impl FrontendHandle {
         } else {
             None
         };
+
+        // The journal is sealed only after the packet thread has stopped, so that no Reply can
+        // follow the seal (R12).
         let packets = self.packets.take().map(PacketThread::stop);
         let (sealed, failure) = match packets {
             Some(Ok(handler)) => (handler.seal_journal(), None),
             Some(Err(error)) => (Ok(false), Some(error)),
             None => (Ok(false), None),
         };
+
         let outcome = match answer {
             Some(StopOutcome::Acknowledged) => {
                 tracing::info!(
@@ -164,6 +168,7 @@ impl FrontendHandle {
                 ShutdownOutcome::Unacknowledged
             }
         };
+
         self.monitor.take();
         if let Some(runtime) = self.runtime.take() {
             runtime.shutdown_background();

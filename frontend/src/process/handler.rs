@@ -197,6 +197,7 @@ impl EngineHandler {
         if std::mem::replace(&mut self.batch_started, true) {
             return;
         }
+
         let clocks = ClockPair::sample();
         let drift = clocks.drift_since(&self.clocks);
         if drift > PAUSE_SUSPECTED_AFTER {
@@ -220,6 +221,7 @@ impl EngineHandler {
         } else if clocks.local.saturating_since(self.clocks.local) >= CLOCK_BASELINE_INTERVAL {
             self.clocks = clocks;
         }
+
         self.parts.engine.begin_batch(now);
     }
 
@@ -229,6 +231,7 @@ impl EngineHandler {
             return;
         }
         self.generation = Some(generation);
+
         let network = self.parts.engine.network().map(AsRef::as_ref);
         let found = self.parts.table.health().into_iter();
         let interfaces = found
@@ -287,37 +290,35 @@ impl EngineHandler {
                 FromSession::Network(prepared) => self.parts.engine.set_prepared_network(prepared),
                 FromSession::Message(message) => {
                     budget = budget.saturating_sub(record_count(&message));
-                    self.parts.engine.apply(now, message, &mut Sink(out));
-                    self.reporter.log_notifications(&self.parts.engine, now);
-                    self.clock_jumps += u64::from(
-                        self.parts
-                            .engine
-                            .notifications()
-                            .contains(&Notification::ClocksStalled),
-                    );
-                    if self
-                        .parts
-                        .engine
-                        .notifications()
-                        .contains(&Notification::Network)
-                    {
-                        // An interface's link can depend on the links' prefixes.
-                        self.generation = None;
-                        self.refresh_interfaces();
-                    }
-                    if self
-                        .parts
-                        .engine
-                        .notifications()
-                        .contains(&Notification::SessionOver)
-                    {
-                        self.disconnect(now);
-                    }
+                    self.apply_message(now, message, out);
                 }
             }
         }
+
         self.more_from_session = true;
         now
+    }
+
+    /// Applies one message from the store, and acts on the notifications that it causes.
+    fn apply_message(&mut self, now: LocalTime, message: FromStore, out: &mut Outbox) {
+        self.parts.engine.apply(now, message, &mut Sink(out));
+        self.reporter.log_notifications(&self.parts.engine, now);
+
+        if self.was_notified(&Notification::ClocksStalled) {
+            self.clock_jumps += 1;
+        }
+        if self.was_notified(&Notification::Network) {
+            // An interface's link can depend on the links' prefixes.
+            self.generation = None;
+            self.refresh_interfaces();
+        }
+        if self.was_notified(&Notification::SessionOver) {
+            self.disconnect(now);
+        }
+    }
+
+    fn was_notified(&self, notification: &Notification) -> bool {
+        self.parts.engine.notifications().contains(notification)
     }
 
     /// Drops any connection. The session task then reconnects.
@@ -327,14 +328,18 @@ impl EngineHandler {
         }
     }
 
-    /// Passes the engine's messages to the session.
+    /// Writes the journal, and passes the engine's messages to the session.
     fn send_to_store(&mut self, now: LocalTime) {
         let mut to_store = std::mem::take(&mut self.to_store);
         to_store.clear();
         self.parts.engine.drain(now, &mut to_store);
+
+        // The round's Replies are sent after this tick, so their updates are in the journal first
+        // (R12).
         if let Some(journal) = &mut self.parts.journal {
             journal.update(now, &mut self.parts.engine);
         }
+
         for mut message in to_store.drain(..) {
             let Some(connection) = &self.connection else {
                 break;
@@ -345,6 +350,7 @@ impl EngineHandler {
                     event.wall_ms = wall_ms;
                 }
             }
+
             match connection.send(message) {
                 Ok(()) => {}
                 // `Disconnected` will follow in the inbox, after any message that explains it.
@@ -382,27 +388,32 @@ impl EngineHandler {
             return;
         }
         self.report_due = now + REPORT_INTERVAL;
+
         let counts = self.parts.stats.counts();
         let withheld = counts.replies_withheld;
         self.parts
             .engine
             .record_late_replies(withheld.saturating_sub(self.withheld_reported));
         self.withheld_reported = withheld;
+
         self.shed.report(&mut self.parts.engine, &counts);
         self.send_log
             .log(now, &self.parts.stats.send_failures(), &counts);
         RelayLog::log_ignored(&self.parts.engine.take_ignored_relays());
+
         let engine = &self.parts.engine;
         if self.figures.refresh(engine, now) {
             self.reporter
                 .log_pools(engine, now, &self.figures.get().statuses);
         }
+
         let mut budget = engine.survival_budget_with(now, self.figures.get());
         if let SessionState::Searching { problem } = &*self.parts.session.borrow()
             && budget.store != StoreReachability::Reachable
         {
             budget.store_problem.clone_from(problem);
         }
+
         self.reporter.log_warnings(&budget);
         self.reporter.log_violation(engine);
         self.reporter.log_omitted_options(engine);
@@ -411,12 +422,15 @@ impl EngineHandler {
         self.survival_log.log(&budget);
         self.link_log
             .log(&mut self.parts.engine, now, &budget.crowded);
+
         self.publish(Arc::new(budget), counts);
     }
 
     fn publish(&mut self, budget: Arc<SurvivalBudget>, packets: PacketCounts) {
         self.parts.budget.send_replace(Some(Arc::clone(&budget)));
-        let (engine, now) = (&self.parts.engine, budget.as_of);
+
+        let engine = &self.parts.engine;
+        let now = budget.as_of;
         let status = engine.status_with(now, Arc::clone(&self.figures.get().statuses));
         let metrics = FrontendMetrics {
             unreported_for: self.backlog_age.update(now, &status.leases),
@@ -430,6 +444,7 @@ impl EngineHandler {
             clock_jumps: self.clock_jumps,
             invariant_violations: engine.violations().count,
         };
+
         let mut report = metrics.report();
         report.add_problems(self.unanswered.problems(
             now,
@@ -440,6 +455,7 @@ impl EngineHandler {
             self.journal_problem()
                 .map(|text| Warning::new(WarningCode::JournalUnavailable, text)),
         );
+
         self.parts.report.send_replace(report);
         self.parts.metrics.send_replace(Some(Arc::new(metrics)));
     }
@@ -478,6 +494,7 @@ impl PacketHandler for EngineHandler {
         {
             return;
         }
+
         self.begin_round(now);
         let mut datagram = Packet {
             bytes: packet.bytes,
@@ -487,6 +504,7 @@ impl PacketHandler for EngineHandler {
             interface_index: packet.interface_index,
             link_layer: None,
         };
+
         if let Some(resolver) = &mut self.parts.link_layers
             && self.parts.engine.needs_link_layer(&datagram)
         {
@@ -495,7 +513,9 @@ impl PacketHandler for EngineHandler {
             };
             datagram = resolved;
         }
+
         self.parts.engine.handle(now, &datagram, &mut Sink(out));
+        // The engine's count rises if this was a valid relayed message.
         let relayed = self.parts.engine.counters().relayed;
         if relayed != self.relayed {
             self.relayed = relayed;
@@ -506,10 +526,9 @@ impl PacketHandler for EngineHandler {
                 // Report promptly, so that the partner learns which frontends this relay reaches.
                 self.has_new_relay = true;
                 let network = self.parts.engine.network().map(AsRef::as_ref);
-                let (source, index) = (datagram.source, packet.interface_index);
                 self.relay_log.log_if_unlisted(
-                    source,
-                    index,
+                    datagram.source,
+                    packet.interface_index,
                     self.parts.engine.interfaces(),
                     network,
                 );
@@ -522,16 +541,15 @@ impl PacketHandler for EngineHandler {
         self.begin_round(now);
         self.refresh_interfaces();
         self.handle_requests(now);
-        for message in self
-            .parts
-            .link_layers
-            .iter_mut()
-            .flat_map(|resolver| resolver.take_ready(now))
-        {
-            self.parts
-                .engine
-                .handle(now, &message.packet(), &mut Sink(out));
+
+        if let Some(resolver) = &mut self.parts.link_layers {
+            for message in resolver.take_ready(now) {
+                self.parts
+                    .engine
+                    .handle(now, &message.packet(), &mut Sink(out));
+            }
         }
+
         let now = self.receive_from_store(now, out);
         if let Some(version) = self
             .parts
@@ -547,23 +565,26 @@ impl PacketHandler for EngineHandler {
         if let Some(queries) = &mut self.parts.queries {
             queries.tick(self.parts.engine.network(), out);
         }
+
         self.scan(now);
         if std::mem::take(&mut self.has_new_relay) || now >= self.report_due {
             self.report_health(now);
         }
         self.report(now);
+
         self.send_to_store(now);
         if self.parts.engine.is_stopped()
             && let Some(done) = self.stopping.take()
         {
-            let reached = self.parts.engine.has_reached_store();
-            // The receiver may have stopped waiting.
-            let _ = done.try_send(if reached {
+            let outcome = if self.parts.engine.has_reached_store() {
                 StopOutcome::Acknowledged
             } else {
                 StopOutcome::NeverConnected
-            });
+            };
+            // The receiver may have stopped waiting.
+            let _ = done.try_send(outcome);
         }
+
         self.batch_started = false;
         self.last_tick = now;
         timer.finish();
@@ -580,6 +601,7 @@ impl PacketHandler for EngineHandler {
         if self.more_from_session {
             return Some(LocalTime::ZERO);
         }
+
         let engine = self
             .parts
             .engine

@@ -75,6 +75,7 @@ impl RecentRelays {
             *last_seen = (now, interface_index);
             return false;
         }
+
         let has_room = self.last_seen.len() < RELAYS_MAX;
         if has_room {
             self.last_seen
@@ -85,17 +86,19 @@ impl RecentRelays {
 
     /// Removes relays that have timed out or whose interface is down, and returns the rest sorted by address.
     pub(super) fn list(&mut self, now: LocalTime, interfaces: &[InterfaceHealth]) -> Vec<u128> {
-        let is_down = |index: u32| {
-            let mut same = interfaces
-                .iter()
-                .filter(|i| i.index.is_some_and(|i| i.get() == index));
-            same.any(|i| i.state != InterfaceState::Up)
-        };
         self.last_seen.retain(|_, (at, interface_index)| {
-            now.saturating_since(*at) < RELAY_TIMEOUT && !is_down(*interface_index)
+            now.saturating_since(*at) < RELAY_TIMEOUT && !is_down(interfaces, *interface_index)
         });
         self.last_seen.keys().copied().collect()
     }
+}
+
+/// Whether this is a configured interface that is not up.
+fn is_down(interfaces: &[InterfaceHealth], index: u32) -> bool {
+    interfaces.iter().any(|interface| {
+        interface.index.is_some_and(|own| own.get() == index)
+            && interface.state != InterfaceState::Up
+    })
 }
 
 #[cfg(test)]

@@ -74,10 +74,12 @@ pub enum HostLockError {
 }
 
 fn describe_file_error(path: &Path, error: &std::io::Error) -> String {
-    let (file, user) = (path.display(), this_user());
+    let file = path.display();
+    let user = this_user();
     let dir = path
         .parent()
         .map_or_else(|| "/".into(), |dir| dir.display().to_string());
+
     match error.kind() {
         ErrorKind::NotFound => {
             format!(
@@ -141,6 +143,7 @@ impl HostLock {
             .custom_flags(flags)
             .open(path)
             .map_err(file_error)?;
+
         let metadata = file.metadata().map_err(file_error)?;
         if !is_ours(&metadata) {
             return Err(HostLockError::Foreign {
@@ -152,6 +155,7 @@ impl HostLock {
                 path: path.to_owned(),
             });
         }
+
         let mut file =
             Flock::lock(file, FlockArg::LockExclusiveNonblock).map_err(|(_, error)| {
                 if error == nix::errno::Errno::EWOULDBLOCK {
@@ -167,6 +171,7 @@ impl HostLock {
                 path: path.to_owned(),
             });
         };
+
         // Hash the device and inode, so that a copy of the file (in another container, say) is a different lock.
         let mut hash = SipHasher13::new_with_key(&secret);
         std::hash::Hasher::write_u64(&mut hash, metadata.dev());
@@ -199,6 +204,7 @@ fn increment_count(file: &mut File) -> std::io::Result<Option<([u8; SECRET_LEN],
     let mut contents = Vec::with_capacity(FILE_LEN + 1);
     let limit = u64::try_from(FILE_LEN + 1).unwrap_or(u64::MAX);
     Read::by_ref(file).take(limit).read_to_end(&mut contents)?;
+
     // After a power loss, the file may have the right length but contain only zeros.
     let is_new = contents.is_empty() || contents == [0; FILE_LEN];
     let (secret, previous) = if is_new {
@@ -212,6 +218,7 @@ fn increment_count(file: &mut File) -> std::io::Result<Option<([u8; SECRET_LEN],
         parsed
     };
     let count = previous.saturating_add(1);
+
     // A single in-place write, so that a crash leaves the old or the new content and never a fragment that looks like
     // a foreign file.
     let mut updated = [0; FILE_LEN];

@@ -27,7 +27,7 @@ const SLOW_WRITE: Duration = Duration::from_millis(10);
 /// A longer journal is truncated when it is rewritten. Overwriting a shorter one is cheaper.
 const KEPT_LEN_MAX: u64 = 1 << 20;
 const SYNC_RETRY: Duration = Duration::from_secs(1);
-/// A file system in memory.
+/// The directory of the journal's marker. It is in memory, so the marker exposes a journal that lost writes on disk.
 const MARKER_DIR: &str = "/dev/shm";
 
 /// The open files, which are locked until this is dropped.
@@ -62,13 +62,16 @@ impl JournalFiles {
     ) -> Result<Self, OpenError> {
         let path = with_suffix(base, ".journal");
         let (journal, journal_bytes) = open_locked(&path)?;
+
         let lock_id = u128::from_be_bytes(host.lock_id);
         let marker_path = Path::new(MARKER_DIR).join(format!("leasehold-{lock_id:032x}"));
         let (marker, marker_bytes) = match open_locked(&marker_path) {
             Ok((file, bytes)) => (Some((marker_path, file)), bytes),
             Err(_) => (None, Vec::new()),
         };
-        let (mut syncer, mut working_set) = (None, None);
+
+        let mut syncer = None;
+        let mut working_set = None;
         if has_working_set {
             let path = with_suffix(base, ".working-set");
             let (file, bytes) = open_locked(&path)?;
@@ -139,6 +142,7 @@ impl JournalFiles {
             // The thread runs until this sender is dropped.
             let _ = syncer.writes.send(write);
         }
+
         let Some(write) = engine.journal_write(now) else {
             return;
         };
@@ -146,14 +150,19 @@ impl JournalFiles {
         let result = self.write(write);
         let is_slow = clock::now().saturating_since(started) > SLOW_WRITE;
         self.slow_writes = if is_slow { self.slow_writes + 1 } else { 0 };
+
         let problem = match result {
             Err(error) => error.to_string(),
             Ok(()) if self.slow_writes >= SLOW_WRITES_MAX => "the disk is too slow".to_owned(),
             Ok(()) => {
+                // An earlier failure ends only with a fast write that does more than erase.
                 self.is_failing &= is_slow || write == JournalWrite::Erase;
                 return;
             }
         };
+
+        // The journal now lacks updates, or is about to. Erase it, so that the next process does
+        // not take it for complete (R12).
         let is_erased = self.write(JournalWrite::Erase).is_ok();
         engine.journal_failed(now, is_erased);
         if !std::mem::replace(&mut self.is_failing, true) {
@@ -182,11 +191,13 @@ impl JournalFiles {
             return Ok(false);
         };
         self.write(write)?;
+
         let is_sealed = write != JournalWrite::Erase;
         if is_sealed {
             self.journal.sync_data()?;
             sync_directory(&self.path)?;
         }
+
         if let Some((path, _)) = &self.marker {
             // A marker that stays is harmless.
             let _ = std::fs::remove_file(path);
@@ -199,6 +210,7 @@ impl JournalFiles {
             JournalWrite::At(offset, bytes) => self.write_at(offset, bytes),
             JournalWrite::Erase => self.erase(),
         };
+
         if let Some((_, marker)) = &self.marker {
             // An outdated marker only detects less.
             let _ = marker.write_all_at(&write.marker(), 0);
@@ -210,6 +222,7 @@ impl JournalFiles {
         let end = offset + bytes.len() as u64;
         self.len = self.len.max(end);
         self.journal.write_all_at(bytes, offset)?;
+
         if offset == 0 && self.len > end + KEPT_LEN_MAX {
             self.journal.set_len(end)?;
             self.len = end;
@@ -226,6 +239,7 @@ impl JournalFiles {
         {
             return Ok(());
         }
+
         self.journal.set_len(0)?;
         self.len = 0;
         Ok(())
@@ -241,6 +255,8 @@ impl Syncer {
             let _ = sync_directory(&path);
             let mut is_failing = false;
             while let Ok(write) = requested.recv() {
+                // The engine is told only once the previous version is gone from the disk, so keep
+                // trying until then.
                 while !replace(&file, &write.bytes, &path, &mut is_failing) {
                     if requested.recv_timeout(SYNC_RETRY)
                         == Err(mpsc::RecvTimeoutError::Disconnected)
@@ -248,11 +264,13 @@ impl Syncer {
                         return;
                     }
                 }
+
                 // The packet thread may have exited.
                 let _ = done.send(write.version);
                 waker.wake();
             }
         };
+
         std::thread::Builder::new()
             .name("working-set".to_owned())
             .spawn(run)?;
@@ -293,6 +311,7 @@ fn replace(file: &File, bytes: &[u8], path: &Path, is_failing: &mut bool) -> boo
         *is_failing = false;
         return true;
     };
+
     if !std::mem::replace(is_failing, true) {
         // Log reference: The working set cannot be synced. Until it can, a power cut closes this frontend's ranges,
         // and new leases may depend on the store. Check the disk, or set `lock_file` to a path on another one.
@@ -302,5 +321,7 @@ fn replace(file: &File, bytes: &[u8], path: &Path, is_failing: &mut bool) -> boo
             path.display()
         );
     }
+
+    // An empty file proves nothing, which is safe. The previous version would be outdated.
     file.set_len(0).and_then(|()| file.sync_all()).is_ok()
 }

@@ -19,10 +19,17 @@ const LOG_INTERVAL: Duration = Duration::from_secs(600);
 
 #[derive(Debug, Default)]
 pub(super) struct LinkLog {
-    /// By link name: whether the link was last logged as full, and when.
-    crowded: BTreeMap<String, (bool, LocalTime)>,
+    /// By link name.
+    crowded: BTreeMap<String, LoggedLink>,
     /// When a client at its limit was last logged, by link.
     at_limit: BTreeMap<LinkId, LocalTime>,
+}
+
+/// The last line about a crowded link.
+#[derive(Debug)]
+struct LoggedLink {
+    was_full: bool,
+    at: LocalTime,
 }
 
 impl LinkLog {
@@ -40,6 +47,7 @@ impl LinkLog {
                 link.link
             );
         }
+
         let refused = self.refused_due(now, engine.take_clients_at_limit());
         let (entries, left_out) = engine.take_registration_log();
         let network = engine.network().map(AsRef::as_ref);
@@ -55,6 +63,7 @@ impl LinkLog {
                  otherwise raise the limit"
             );
         }
+
         for entry in &entries {
             log_registration(entry, network);
         }
@@ -84,15 +93,20 @@ impl LinkLog {
     /// The links to log: newly crowded, newly full, or last logged at least [`LOG_INTERVAL`] ago.
     fn due<'l>(&mut self, now: LocalTime, crowded: &'l [CrowdedLink]) -> Vec<&'l CrowdedLink> {
         self.crowded
-            .retain(|_, (_, last_logged)| now < *last_logged + LOG_INTERVAL);
+            .retain(|_, logged| now < logged.at + LOG_INTERVAL);
+
         let due = crowded.iter().filter(|link| {
-            let last_logged = self.crowded.get(&link.link);
-            last_logged.is_none_or(|(was_full, _)| link.is_full() && !was_full)
+            let logged = self.crowded.get(&link.link);
+            logged.is_none_or(|logged| link.is_full() && !logged.was_full)
         });
         let due: Vec<_> = due.collect();
+
         for link in &due {
-            self.crowded
-                .insert(link.link.clone(), (link.is_full(), now));
+            let logged = LoggedLink {
+                was_full: link.is_full(),
+                at: now,
+            };
+            self.crowded.insert(link.link.clone(), logged);
         }
         due
     }

@@ -37,6 +37,7 @@ pub(super) fn open_locked(path: &Path) -> Result<(Flock<File>, Vec<u8>), OpenErr
         .mode(0o600)
         .custom_flags(libc::O_NOFOLLOW);
     let file = options.open(path).map_err(failed)?;
+
     let metadata = file.metadata().map_err(failed)?;
     if !metadata.is_file() || metadata.uid() != geteuid().as_raw() {
         return Err(OpenError::Foreign(path.to_owned()));
@@ -44,6 +45,7 @@ pub(super) fn open_locked(path: &Path) -> Result<(Flock<File>, Vec<u8>), OpenErr
     if is_on_network(&file).map_err(failed)? {
         return Err(OpenError::Network(path.to_owned()));
     }
+
     let file = Flock::lock(file, FlockArg::LockExclusiveNonblock)
         .map_err(|(_, errno)| failed(errno.into()))?;
     let mut bytes = Vec::new();

@@ -28,10 +28,14 @@ pub(super) fn default_paths(
     environment: Environment<'_>,
 ) -> Vec<PathBuf> {
     let name = format!("leasehold-{cluster}-{frontend}.lock");
-    let dirs = [Some(PathBuf::from(LOCK_DIR))].into_iter().chain(
-        [STATE_DIRS, SESSION_DIR].map(|variable| dirs(environment, variable).into_iter().next()),
-    );
-    dirs.flatten().map(|dir| dir.join(&name)).collect()
+
+    let mut paths = vec![Path::new(LOCK_DIR).join(&name)];
+    for variable in [STATE_DIRS, SESSION_DIR] {
+        if let Some(dir) = dirs(environment, variable).first() {
+            paths.push(dir.join(&name));
+        }
+    }
+    paths
 }
 
 /// The start of the journal's and working set's names if no lock file is configured. Unlike the lock at `lock`, they
@@ -55,6 +59,7 @@ pub(super) fn why_ephemeral(path: &Path, environment: Environment<'_>) -> Option
              change `lock_file`, or set RuntimeDirectoryPreserve=restart in the unit",
         );
     }
+
     let is_unit = environment("INVOCATION_ID").is_some();
     let is_temporary = ["/tmp", "/var/tmp"].iter().any(|dir| path.starts_with(dir));
     (is_unit && is_temporary).then_some(

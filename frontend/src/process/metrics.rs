@@ -126,6 +126,7 @@ impl FrontendMetrics {
 /// Tracks the age of the oldest pending update by sampling the queue's tail, so that updates need no timestamps.
 #[derive(Debug, Default)]
 pub(super) struct BacklogAge {
+    /// The end of the queue and the time at which it was there, oldest first.
     samples: VecDeque<(u64, LocalTime)>,
 }
 
@@ -133,15 +134,12 @@ impl BacklogAge {
     /// Takes a sample and returns the age.
     pub(super) fn update(&mut self, now: LocalTime, status: &LeasesStatus) -> Duration {
         let all_reported = status.dirty_leases + status.updates_in_flight == 0;
-        self.sample(
-            now,
-            status.updates_queued,
-            if all_reported {
-                u64::MAX
-            } else {
-                status.updates_decided
-            },
-        )
+        let decided = if all_reported {
+            u64::MAX
+        } else {
+            status.updates_decided
+        };
+        self.sample(now, status.updates_queued, decided)
     }
 
     fn sample(&mut self, now: LocalTime, queued: u64, decided: u64) -> Duration {
@@ -150,11 +148,14 @@ impl BacklogAge {
         {
             self.samples.push_back((queued, now));
         }
+
+        // Drop the samples whose updates have all been decided.
         while self
             .samples
             .pop_front_if(|(end, _)| *end <= decided)
             .is_some()
         {}
+
         self.samples
             .front()
             .map_or(Duration::ZERO, |(_, at)| now.saturating_since(*at))

@@ -2,9 +2,8 @@
 //! The `leasehold` binary reads files, installs signal handlers and sets up logging.
 //!
 //! Threads: `packets` runs the engine, and `sender` threads send for it under overload. `interfaces` polls the
-//! interfaces five times per second, and `working-set` and `saved-files` sync files.
-//! One tokio worker runs the session and the
-//! status socket. They communicate through queues on which the packet thread never blocks.
+//! interfaces five times per second, and `working-set` and `saved-files` sync files. One tokio worker runs the session
+//! and the status socket. They communicate through queues on which the packet thread never blocks.
 //!
 //! A frontend starts without the store and keeps serving if it loses it (FO-904, docs/design/safety.md#r4-autonomy).
 //! Within [`STOP_TIMEOUT`], a graceful shutdown either reports all updates to the store or seals its journal.
@@ -41,6 +40,7 @@ pub use handle::{FrontendHandle, FrontendStatus, STOP_TIMEOUT, ShutdownOutcome};
 pub use handler::EngineHandler;
 pub use metrics::FrontendMetrics;
 
+use std::net::SocketAddrV6;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -57,7 +57,7 @@ use crate::io::neighbours::NeighboursMax;
 use crate::io::{
     InterfaceConfig, InterfaceMonitor, PacketLoop, PacketStats, ServerSocket, SocketConfig, Waker,
 };
-use crate::leasequery::Leasequery;
+use crate::leasequery::{Leasequery, UdpQueries};
 use crate::session::{SessionConfig, SessionState, inbox, maintain};
 use host_lock::{HostLock, HostLockError};
 use journal_files::JournalFiles;
@@ -76,11 +76,13 @@ impl FrontendProcess {
     /// On error, nothing is left running.
     pub fn start(config: FrontendConfig) -> Result<FrontendHandle, StartError> {
         validate_config(&config)?;
+
         let mut hash_key = [0; 16];
         match config.hash_key {
             Some(key) => hash_key = key,
             None => getrandom::fill(&mut hash_key).map_err(StartError::Entropy)?,
         }
+
         let Overload {
             priorities,
             receive_buffer_len,
@@ -93,6 +95,7 @@ impl FrontendProcess {
         })?);
         check_receive_buffer(&socket, receive_buffer_len);
         log_startup_warnings(&config);
+
         let waker = Waker::new()?;
         // A socket bound to one address receives no multicast, so its interfaces are monitored without joining
         // groups.
@@ -105,6 +108,7 @@ impl FrontendProcess {
         let monitor =
             InterfaceMonitor::start(Arc::clone(&socket), interfaces.collect(), waker.clone())?;
         let table = monitor.table();
+
         let has_clients = config
             .interfaces
             .iter()
@@ -113,6 +117,7 @@ impl FrontendProcess {
             .then(LinkLayerResolver::open)
             .transpose()
             .map_err(StartError::Neighbours)?;
+
         let (status_listener, status_file) = match &config.status_socket {
             None => (None, None),
             Some(path) => {
@@ -120,21 +125,8 @@ impl FrontendProcess {
             }
         };
         let address = socket.local_addr();
-        let start = |leasequery| {
-            Leasequery::start(
-                leasequery,
-                (config.frontend.clone(), address),
-                (&config.stores, &config.security),
-                waker.clone(),
-            )
-        };
-        let (leasequery, queries) = config
-            .leasequery
-            .clone()
-            .map(start)
-            .transpose()
-            .map_err(StartError::Leasequery)?
-            .unzip();
+        let (leasequery, queries) = start_leasequery(&config, address, &waker)?.unzip();
+
         let stats = Arc::new(PacketStats::default());
         let (session_inbox, from_session) = inbox(waker.clone());
         let (requests, requests_rx) = std::sync::mpsc::channel();
@@ -143,6 +135,7 @@ impl FrontendProcess {
         let (metrics, metrics_rx) = watch::channel(None);
         let (report, report_rx) = watch::channel(Default::default());
         let (state, session) = watch::channel(SessionState::Searching { problem: None });
+
         let mut engine = Engine::new(Settings {
             frontend: config.frontend.clone(),
             hash_key,
@@ -151,7 +144,9 @@ impl FrontendProcess {
         let (host_lock, lock_path) = acquire_lock(&config).unzip();
         engine.set_host_proof(host_lock.as_ref().map(HostLock::proof));
         let lock = host_lock.as_ref().zip(lock_path.as_deref());
-        let journal = lock.and_then(|lock| open_journal(&config, lock, &mut engine, waker.clone()));
+        let journal = lock
+            .and_then(|(lock, path)| open_journal(&config, lock, path, &mut engine, waker.clone()));
+
         let handler = EngineHandler::new(handler::Parts {
             engine,
             interfaces: config.interfaces.clone(),
@@ -172,6 +167,7 @@ impl FrontendProcess {
             _host_lock: host_lock,
             _alive: alive,
         });
+
         let monitor_thread = monitor.spawn(SCAN_PERIOD)?;
         let runtime = tokio::runtime::Builder::new_multi_thread()
             .worker_threads(1)
@@ -179,6 +175,7 @@ impl FrontendProcess {
             .enable_all()
             .build()
             .map_err(StartError::Runtime)?;
+
         let packets = PacketLoop {
             socket,
             interfaces: table,
@@ -195,6 +192,7 @@ impl FrontendProcess {
                 return Err(error.into());
             }
         };
+
         let session_config = SessionConfig {
             frontend: config.frontend.clone(),
             cluster: config.cluster,
@@ -206,6 +204,7 @@ impl FrontendProcess {
         if let Some(listener) = status_listener {
             runtime.spawn(serve_status(listener, published));
         }
+
         tracing::info!(
             event = "frontend_up",
             "{} is up at {address}; connecting to the store",
@@ -225,6 +224,28 @@ impl FrontendProcess {
             ended,
         })
     }
+}
+
+/// Starts the leasequery service, if it is configured.
+fn start_leasequery(
+    config: &FrontendConfig,
+    address: SocketAddrV6,
+    waker: &Waker,
+) -> Result<Option<(Leasequery, UdpQueries)>, StartError> {
+    let Some(leasequery) = &config.leasequery else {
+        return Ok(None);
+    };
+
+    Leasequery::start(
+        leasequery.clone(),
+        config.frontend.clone(),
+        address,
+        &config.stores,
+        &config.security,
+        waker.clone(),
+    )
+    .map(Some)
+    .map_err(StartError::Leasequery)
 }
 
 /// Restarts the session task if it panics, so that such a bug costs only the connection and not the session.
@@ -278,34 +299,12 @@ fn acquire_lock(config: &FrontendConfig) -> Option<(HostLock, PathBuf)> {
             (paths, HostLock::acquire_in_shared_dir)
         }
     };
+
     let mut problems = Vec::new();
     for lock_path in paths {
         match acquire(&lock_path) {
             Ok(lock) => {
-                let is_new = lock.proof().generation == 1;
-                let why_ephemeral = if is_new {
-                    lock_path::why_ephemeral(&lock_path, &environment)
-                } else {
-                    None
-                };
-                match why_ephemeral {
-                    // Log reference: The lock file was just created, in a directory that systemd may remove.
-                    // This is expected on the first start. If it recurs, set `lock_file` to a path that
-                    // survives restarts.
-                    Some(reason) => tracing::warn!(
-                        event = "lock_file_new",
-                        "lock file {} is new and cannot prove that a previous process has terminated, so \
-                         ranges stay closed longer after a crash. The file may not survive restarts: {reason}",
-                        lock_path.display()
-                    ),
-                    None => {
-                        tracing::info!(
-                            event = "lock_file_held",
-                            "acquired lock file {}",
-                            lock_path.display()
-                        )
-                    }
-                }
+                log_acquired_lock(&lock, &lock_path);
                 return Some((lock, lock_path));
             }
             Err(error) => {
@@ -318,6 +317,7 @@ fn acquire_lock(config: &FrontendConfig) -> Option<(HostLock, PathBuf)> {
             }
         }
     }
+
     // Log reference: No lock file is usable, so ranges will stay closed longer after a crash. Set `lock_file`
     // to a path that the frontend can write to.
     tracing::warn!(
@@ -328,16 +328,40 @@ fn acquire_lock(config: &FrontendConfig) -> Option<(HostLock, PathBuf)> {
     None
 }
 
+/// Logs the lock file, with a warning if it is new and may not survive a restart.
+fn log_acquired_lock(lock: &HostLock, path: &Path) {
+    let is_new = lock.proof().generation == 1;
+    if is_new && let Some(reason) = lock_path::why_ephemeral(path, &environment) {
+        // Log reference: The lock file was just created, in a directory that systemd may remove.
+        // This is expected on the first start. If it recurs, set `lock_file` to a path that
+        // survives restarts.
+        tracing::warn!(
+            event = "lock_file_new",
+            "lock file {} is new and cannot prove that a previous process has terminated, so \
+             ranges stay closed longer after a crash. The file may not survive restarts: {reason}",
+            path.display()
+        );
+    } else {
+        tracing::info!(
+            event = "lock_file_held",
+            "acquired lock file {}",
+            path.display()
+        );
+    }
+}
+
 /// Opens the journal and the working set (R12). The frontend still serves without them.
 fn open_journal(
     config: &FrontendConfig,
-    (lock, lock_path): (&HostLock, &Path),
+    lock: &HostLock,
+    lock_path: &Path,
     engine: &mut Engine,
     waker: Waker,
 ) -> Option<JournalFiles> {
     if !config.journal {
         return None;
     }
+
     let base = match config.lock_file {
         LockFile::Default => lock_path::default_journal_base(lock_path, &environment),
         _ => lock_path.to_owned(),
@@ -365,6 +389,7 @@ fn log_startup_warnings(config: &FrontendConfig) {
     if let Some(warning) = config.security.insecurity_warning() {
         tracing::warn!(event = "security_open", "{warning}");
     }
+
     if config
         .interfaces
         .iter()
@@ -408,9 +433,11 @@ fn validate_config(config: &FrontendConfig) -> Result<(), StartError> {
     for store in &config.stores {
         endpoint(store)?;
     }
+
     let Security::Mutual(tls) = &config.security else {
         return Ok(());
     };
+
     let material = tls.current();
     let found = material.identity();
     let is_match = found.cluster() == config.cluster

@@ -42,6 +42,7 @@ impl RelayLog {
         {
             return;
         }
+
         if self.unlisted.len() < LOGGED_MAX && self.unlisted.insert((interface_index, relay)) {
             // Log reference: A relay uses an interface that is not in the node file, and is accepted only
             // because clients already have leases through it. Add the interface with `relays = true`, or list

@@ -51,37 +51,7 @@ impl Reporter {
         let me = engine.frontend();
         for notification in engine.notifications() {
             match notification {
-                Notification::Network => {
-                    let Some(network) = engine.network() else {
-                        continue;
-                    };
-                    let (version, pools) = (network.version, network.pools.len());
-                    tracing::info!(
-                        event = "network_in_use",
-                        version,
-                        pools,
-                        "loaded the network configuration"
-                    );
-                    if !network.merge_warnings().is_empty() {
-                        // Log reference: Clients can receive more vendor sub-options than from release 0.2.0.
-                        // `leasehold config check` lists the scopes. Set `merge_vendor_options` under `[server]`.
-                        tracing::warn!(
-                            event = "vendor_options_merged",
-                            "vendor options are merged across scopes, unlike in release 0.2.0; set \
-                             `merge_vendor_options` under [server] to confirm or disable this"
-                        );
-                    }
-                    if !is_in_relationship(network, me) {
-                        // Log reference: This frontend is not in any relationship and cannot serve clients.
-                        // Add it to a `[[relationship]]` or to `[auto]`, or correct its name.
-                        tracing::warn!(
-                            event = "in_no_relationship",
-                            "{me} is not in any relationship and cannot serve clients; add it to a \
-                             [[relationship]] or to [auto] in the network file, or correct `name` in its \
-                             node file"
-                        );
-                    }
-                }
+                Notification::Network => log_network(engine),
                 Notification::Liveness {
                     frontend,
                     live: true,
@@ -99,40 +69,7 @@ impl Reporter {
                         why_not_serving(engine, &status)
                     );
                 }
-                Notification::Links { frontend, down, up } => {
-                    let network = engine.network().map(AsRef::as_ref);
-                    let who = if frontend == me {
-                        "this frontend"
-                    } else {
-                        "the partner"
-                    };
-                    let relationships = network.map_or(&[][..], |network| &network.relationships);
-                    let consequence = if frontend != me {
-                        "this frontend is taking over those clients"
-                    } else if relationships.iter().any(|r| r.partner_of(me).is_some()) {
-                        "those clients are deferred to the partner"
-                    } else {
-                        "there is no partner to take over those clients"
-                    };
-                    if !down.is_empty() {
-                        // Log reference: This frontend or its partner is not serving some links. Run
-                        // `leasehold frontends` for the reason, and check cables, switch ports and
-                        // relays.
-                        tracing::warn!(
-                            event = "link_down",
-                            "{frontend} ({who}) is not serving on {}; {consequence}. Run `leasehold \
-                             frontends` for the reason",
-                            link_names(network, down)
-                        );
-                    }
-                    if !up.is_empty() {
-                        tracing::info!(
-                            event = "link_up",
-                            "{frontend} ({who}) is serving again on {}",
-                            link_names(network, up)
-                        );
-                    }
-                }
+                Notification::Links { frontend, down, up } => log_links(engine, frontend, down, up),
                 Notification::Liveness {
                     frontend,
                     live: true,
@@ -331,19 +268,19 @@ impl Reporter {
     pub(super) fn log_pools(&mut self, engine: &Engine, now: LocalTime, pools: &[PoolStatus]) {
         let status = engine.status_with(now, Arc::default()).leases;
         let network: Option<&Network> = engine.network().map(AsRef::as_ref);
-        let name = |id: PoolId| {
-            network
-                .and_then(|n| n.pool(id))
-                .map_or_else(|| id.to_string(), |p| p.name.clone())
-        };
-        let pools_where = |predicate: fn(&PoolStatus) -> bool| -> BTreeSet<PoolId> {
-            pools
-                .iter()
-                .filter(|pool| predicate(pool))
-                .map(|pool| pool.pool)
-                .collect()
-        };
-        let exhausted = pools_where(|pool| pool.is_exhausted);
+        self.log_exhaustion(engine, now, pools);
+
+        // While the store is reachable, autonomy ends only if this frontend is drained or leaves the relationship,
+        // which is logged separately.
+        let is_outage = !status.is_connected && engine.is_configured();
+        self.log_autonomy(network, pools, is_outage);
+    }
+
+    /// Logs the pools that have become exhausted, and those that no longer are.
+    fn log_exhaustion(&mut self, engine: &Engine, now: LocalTime, pools: &[PoolStatus]) {
+        let network: Option<&Network> = engine.network().map(AsRef::as_ref);
+        let exhausted = pools_where(pools, |pool| pool.is_exhausted);
+
         // Skip pools that were removed from the configuration.
         for pool in self
             .exhausted
@@ -357,6 +294,7 @@ impl Reporter {
             );
         }
         self.exhausted.retain(|pool| exhausted.contains(pool));
+
         let newly_exhausted: Vec<PoolId> = exhausted
             .difference(&self.exhausted)
             .copied()
@@ -370,15 +308,17 @@ impl Reporter {
                 tracing::warn!(
                     event = "pool_dry",
                     "{}",
-                    exhaustion_message(&name(pool), usage)
+                    exhaustion_message(&pool_name(network, pool), usage)
                 );
             }
             self.exhausted.insert(pool);
         }
-        let autonomous = pools_where(|pool| !pool.autonomy_left.is_zero());
-        // While the store is reachable, autonomy ends only if this frontend is drained or leaves the relationship,
-        // which is logged separately.
-        let is_outage = !status.is_connected && engine.is_configured();
+    }
+
+    /// Logs the pools whose autonomy has ended in an outage, and those that are newly served.
+    fn log_autonomy(&mut self, network: Option<&Network>, pools: &[PoolStatus], is_outage: bool) {
+        let autonomous = pools_where(pools, |pool| !pool.autonomy_left.is_zero());
+
         let ended = if is_outage {
             autonomy_ended(&self.autonomous, &autonomous, network)
         } else {
@@ -392,17 +332,23 @@ impl Reporter {
                 event = "autonomy_over",
                 "pool {}: `autonomy` has expired. Until the store is reachable again, no new leases are \
                  assigned and renewals are limited to the lifetime acknowledged by the store",
-                name(pool)
+                pool_name(network, pool)
             );
         }
+
         let mut served = autonomous.difference(&self.autonomous);
         for pool in served.by_ref().take(SERVED_LOGGED_MAX) {
-            tracing::info!(event = "pool_served", "serving pool {}", name(*pool));
+            tracing::info!(
+                event = "pool_served",
+                "serving pool {}",
+                pool_name(network, *pool)
+            );
         }
         let more = served.count();
         if more > 0 {
             tracing::info!(event = "pool_served", "serving {more} more pools");
         }
+
         self.autonomous = autonomous;
     }
 
@@ -420,6 +366,94 @@ impl Reporter {
         }
         self.warnings.clone_from(&budget.warnings);
     }
+}
+
+/// Logs a new network configuration, and its problems for this frontend.
+fn log_network(engine: &Engine) {
+    let Some(network) = engine.network() else {
+        return;
+    };
+    tracing::info!(
+        event = "network_in_use",
+        version = network.version,
+        pools = network.pools.len(),
+        "loaded the network configuration"
+    );
+
+    if !network.merge_warnings().is_empty() {
+        // Log reference: Clients can receive more vendor sub-options than from release 0.2.0.
+        // `leasehold config check` lists the scopes. Set `merge_vendor_options` under `[server]`.
+        tracing::warn!(
+            event = "vendor_options_merged",
+            "vendor options are merged across scopes, unlike in release 0.2.0; set \
+             `merge_vendor_options` under [server] to confirm or disable this"
+        );
+    }
+
+    let me = engine.frontend();
+    if !is_in_relationship(network, me) {
+        // Log reference: This frontend is not in any relationship and cannot serve clients.
+        // Add it to a `[[relationship]]` or to `[auto]`, or correct its name.
+        tracing::warn!(
+            event = "in_no_relationship",
+            "{me} is not in any relationship and cannot serve clients; add it to a \
+             [[relationship]] or to [auto] in the network file, or correct `name` in its \
+             node file"
+        );
+    }
+}
+
+/// Logs the links that this frontend or its partner has stopped or resumed serving.
+fn log_links(engine: &Engine, frontend: &FrontendId, down: &[LinkId], up: &[LinkId]) {
+    let me = engine.frontend();
+    let network: Option<&Network> = engine.network().map(AsRef::as_ref);
+    let who = if frontend == me {
+        "this frontend"
+    } else {
+        "the partner"
+    };
+    let relationships = network.map_or(&[][..], |network| &network.relationships);
+    let consequence = if frontend != me {
+        "this frontend is taking over those clients"
+    } else if relationships.iter().any(|r| r.partner_of(me).is_some()) {
+        "those clients are deferred to the partner"
+    } else {
+        "there is no partner to take over those clients"
+    };
+
+    if !down.is_empty() {
+        // Log reference: This frontend or its partner is not serving some links. Run
+        // `leasehold frontends` for the reason, and check cables, switch ports and
+        // relays.
+        tracing::warn!(
+            event = "link_down",
+            "{frontend} ({who}) is not serving on {}; {consequence}. Run `leasehold \
+             frontends` for the reason",
+            link_names(network, down)
+        );
+    }
+    if !up.is_empty() {
+        tracing::info!(
+            event = "link_up",
+            "{frontend} ({who}) is serving again on {}",
+            link_names(network, up)
+        );
+    }
+}
+
+fn pools_where(pools: &[PoolStatus], predicate: fn(&PoolStatus) -> bool) -> BTreeSet<PoolId> {
+    pools
+        .iter()
+        .filter(|pool| predicate(pool))
+        .map(|pool| pool.pool)
+        .collect()
+}
+
+/// The pool's name, or its ID if it is no longer configured.
+fn pool_name(network: Option<&Network>, id: PoolId) -> String {
+    network
+        .and_then(|network| network.pool(id))
+        .map_or_else(|| id.to_string(), |pool| pool.name.clone())
 }
 
 fn is_in_relationship(network: &Network, frontend: &FrontendId) -> bool {
@@ -483,6 +517,7 @@ fn exhaustion_message(pool: &str, usage: PoolUsage) -> String {
              the pool larger or shorten its lifetimes"
         );
     }
+
     let retry_in = format_millis(
         u64::try_from(retry_in.as_millis())
             .unwrap_or(u64::MAX)

@@ -29,6 +29,7 @@ impl Throttle {
         if since == 0 || !is_due {
             return None;
         }
+
         *self = Self {
             count,
             at: Some(now),
@@ -65,6 +66,7 @@ impl SendLog {
                 );
             }
         }
+
         if let Some(lost) = self.blocked.poll(now, counts.replies_blocked) {
             // Log reference: The send buffer is full of responses to unreachable neighbours. Raise
             // `net.core.wmem_max`, and check for a host that is spoofing addresses.

@@ -18,6 +18,7 @@ impl ShedReporter {
         let overload = since(|counts| counts.datagrams_shed_full);
         let stale = since(|counts| counts.datagrams_shed_stale);
         let by_kernel = since(|counts| counts.datagrams_dropped_by_kernel);
+
         engine.shed(Discard::Overload, overload);
         engine.shed(
             Discard::WaitedTooLong,
@@ -27,6 +28,7 @@ impl ShedReporter {
             Discard::Superseded,
             since(|counts| counts.datagrams_superseded),
         );
+
         if overload + stale + by_kernel > 0 {
             // Log reference: The frontend dropped messages in the last second, starting with those from new
             // clients. This is expected when a whole network comes back online, and clients retransmit. Add

@@ -23,6 +23,7 @@ pub(super) async fn probe(
     if config.stores.len() < 2 || state.wait_for(is_connected).await.is_err() {
         return warnings;
     }
+
     tokio::time::sleep(PROBE_DELAY).await;
     for store in &config.stores {
         let has_session =
@@ -30,6 +31,7 @@ pub(super) async fn probe(
         if has_session {
             continue;
         }
+
         if let Err(reason) = open(config, store).await {
             let warning = format!(
                 "store address {store} in the node file is unreachable, although others respond: {}. Check \

@@ -17,7 +17,7 @@ use leasehold_proto::v1;
 use leasehold_proto_grpc::members;
 use leasehold_proto_grpc::process::process_info;
 use leasehold_proto_grpc::services::frontend_session_client::FrontendSessionClient;
-use leasehold_proto_grpc::tls::{ExpectedServer, Progress, connector, endpoint};
+use leasehold_proto_grpc::tls::{ExpectedServer, Progress, Security, connector, endpoint};
 use tokio::sync::{oneshot, watch};
 use tokio::time::{Instant, timeout};
 use tokio_stream::wrappers::ReceiverStream;
@@ -164,10 +164,12 @@ async fn run_stream(
     if let Err(error) = inbox.send(FromSession::Connected(sender)).await {
         return error.into();
     }
+
     let reason = match forward_messages(client, config, receiver, store, inbox, state, peer).await {
         Ok(never) => match never {},
         Err(reason) => reason,
     };
+
     match inbox.send(FromSession::Disconnected).await {
         Ok(()) => reason,
         Err(error) => error.into(),
@@ -189,14 +191,14 @@ async fn forward_messages(
         ..CommitWatchdog::default()
     });
     let watchdog = Arc::clone(&commits);
+
     // The transport keeps the outgoing half of the stream open even after the incoming half ends. Close it when this
     // function returns, or the store would keep a stale connection.
     let (_stop_guard, stopped) = oneshot::channel::<()>();
-    let (security, report, mut process_due) = (
-        config.security.clone(),
-        config.report.clone(),
-        Instant::now(),
-    );
+
+    let security = config.security.clone();
+    let report = config.report.clone();
+    let mut process_due = Instant::now();
     let outgoing = ReceiverStream::new(queue)
         .take_until(stopped)
         .map(move |message| {
@@ -206,19 +208,11 @@ async fn forward_messages(
                 && Instant::now() >= process_due
             {
                 process_due = Instant::now() + PROCESS_INFO_INTERVAL;
-                let v1::ProcessInfo {
-                    activity,
-                    coded_problems,
-                    ..
-                } = report.borrow().clone();
-                let own = v1::ProcessInfo {
-                    activity,
-                    ..process_info(&security)
-                };
-                heartbeat.process.insert(own).add_problems(coded_problems);
+                attach_process_info(heartbeat, &report, &security);
             }
             raw
         });
+
     let call = timeout(WELCOME_TIMEOUT, client.rpc.session(outgoing));
     let mut incoming = call
         .await
@@ -242,29 +236,35 @@ async fn forward_messages(
                 Some(Ok(Some(raw))) => raw,
             },
         };
+
         let message = FromStore::try_from(&raw)?;
         if !raw.store_addresses.is_empty() {
             peer.stores.clone_from(&raw.store_addresses);
             if let Some(files) = config.security.files() {
-                let (cert, addresses) = (files.cert.clone(), peer.stores.clone());
+                let cert = files.cert.clone();
+                let addresses = peer.stores.clone();
                 tokio::task::spawn_blocking(move || members::save_addresses(&cert, addresses));
             }
         }
         drop(raw);
+
         commits.record_received(&message, Instant::now());
         let mut refused = None;
         match &message {
             FromStore::Welcome(welcome) => {
                 peer.welcomed_at = Some(Instant::now());
-                let (epoch, resumed) = (welcome.epoch, welcome.resumed);
                 tracing::info!(
                     event = "store_connected",
                     "connected to the store at {store}{}",
-                    if resumed { "; session resumed" } else { "" }
+                    if welcome.resumed {
+                        "; session resumed"
+                    } else {
+                        ""
+                    }
                 );
                 state.send_replace(SessionState::Connected {
                     address: store.to_owned(),
-                    epoch,
+                    epoch: welcome.epoch,
                 });
             }
             FromStore::JournalRequest(_)
@@ -287,6 +287,7 @@ async fn forward_messages(
             inbox.send(FromSession::Network(prepared)).await?;
         }
 
+        // The engine must see a refusal too, so it is forwarded before the connection closes.
         inbox.send(FromSession::Message(message)).await?;
         if let Some(refusal) = refused {
             return Err(CloseReason::Refused(refusal));
@@ -307,6 +308,24 @@ fn network_in(message: &FromStore) -> Option<&Arc<Network>> {
         }),
         _ => None,
     }
+}
+
+/// Adds the process's version and certificate, and the packet thread's latest report, to a heartbeat.
+fn attach_process_info(
+    heartbeat: &mut v1::Heartbeat,
+    report: &watch::Receiver<v1::ProcessInfo>,
+    security: &Security,
+) {
+    let v1::ProcessInfo {
+        activity,
+        coded_problems,
+        ..
+    } = report.borrow().clone();
+    let own = v1::ProcessInfo {
+        activity,
+        ..process_info(security)
+    };
+    heartbeat.process.insert(own).add_problems(coded_problems);
 }
 
 /// Detects batches that the store fails to commit.

@@ -74,6 +74,7 @@ impl LeaderSearch {
         if let Some(redirect) = self.redirect.take() {
             return Step::Try(redirect);
         }
+
         if self.tried_this_round < self.stores.len()
             && let Some(store) = self.stores.get(self.cursor)
         {
@@ -81,6 +82,8 @@ impl LeaderSearch {
             self.cursor = (self.cursor + 1) % self.stores.len();
             return Step::Try(store.clone());
         }
+
+        // Every node has been tried, so the round ends with a pause.
         let is_electing = self.answered && self.refused_by.is_empty();
         let bound = if is_electing {
             PAUSE_MAX_ELECTING
@@ -89,6 +92,7 @@ impl LeaderSearch {
         };
         let pause = self.pause.min(bound);
         self.pause = (self.pause * 2).min(PAUSE_MAX);
+
         self.start_round();
         Step::Pause(pause / 2 + (pause / 2).mul_f64(f64::from(random) / f64::from(u32::MAX)))
     }
@@ -98,6 +102,7 @@ impl LeaderSearch {
         if !self.trust_peers || members.is_empty() {
             return;
         }
+
         self.stores.truncate(self.configured);
         for member in members {
             if !self.stores.contains(member) {

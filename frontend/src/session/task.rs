@@ -40,6 +40,7 @@ async fn reconnect_loop(config: &SessionConfig, inbox: Inbox, state: watch::Send
     let mut search = LeaderSearch::new(config.stores.clone(), trust_peers);
     search.set_members(&members::addresses(&[], &config.security));
     let mut failures = FailureLog::default();
+
     loop {
         let store = match search.step(random()) {
             Step::Try(store) => store,
@@ -49,10 +50,12 @@ async fn reconnect_loop(config: &SessionConfig, inbox: Inbox, state: watch::Send
                 continue;
             }
         };
+
         let result = run_connection(config, &store, &inbox, &state).await;
         if let CloseReason::PacketThreadGone(_) = result.reason {
             return;
         }
+
         failures.record(&store, &result);
         // Include every node's error: the leader's refusal is more useful than a follower's "not the leader".
         state.send_replace(SessionState::Searching {
@@ -67,6 +70,7 @@ fn update_search(search: &mut LeaderSearch, store: &str, result: &ConnectionResu
     if result.uptime.is_some_and(|uptime| uptime >= STABLE_UPTIME) {
         search.connection_lost(store);
     }
+
     match &result.reason {
         CloseReason::Refused(refused) => match refused.reason {
             RefusalReason::NotLeader => search.not_leader(refused.leader_address.as_deref()),
@@ -114,6 +118,7 @@ impl FailureLog {
             tracing::debug!("cannot open a session with store node {store}: {reason}");
             self.since.get_or_insert_with(Instant::now);
         }
+
         if self.problems.len() < PROBLEMS_MAX || self.problems.contains_key(store) {
             self.problems.insert(store.to_owned(), reason);
         }
@@ -128,6 +133,7 @@ impl FailureLog {
         {
             return;
         }
+
         self.logged_at = Some(Instant::now());
         let searching_ms = u64::try_from(since.elapsed().as_millis()).unwrap_or(u64::MAX);
         // Log reference: The frontend cannot open a session with any store node; the message lists the error

@@ -95,15 +95,19 @@ pub(in crate::process) fn open(
     };
     let address = SockAddr::unix(path).map_err(failed("parsing the path"))?;
     remove_stale(path, &address)?;
+
     let socket =
         Socket::new(Domain::UNIX, Type::STREAM, None).map_err(failed("creating a socket"))?;
     socket.bind(&address).map_err(failed("binding"))?;
+
+    // If a later step fails, dropping `file` removes the socket's file again.
     let metadata = std::fs::symlink_metadata(path).map_err(failed("reading file metadata"))?;
     let file = SocketFile {
         path: path.to_owned(),
         device: metadata.dev(),
         inode: metadata.ino(),
     };
+
     std::fs::set_permissions(path, Permissions::from_mode(MODE))
         .map_err(failed("setting permissions"))?;
     socket.listen(BACKLOG).map_err(failed("listening"))?;
@@ -127,14 +131,17 @@ fn remove_stale(path: &Path, address: &SockAddr) -> Result<(), StatusSocketError
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(()),
         Err(error) => return Err(failed("reading file metadata")(error)),
     };
+
     if !metadata.file_type().is_socket() {
         return Err(StatusSocketError::NotASocket {
             path: path.to_owned(),
         });
     }
+
+    // Only a refused connection shows that no process is listening.
     let probe =
         Socket::new(Domain::UNIX, Type::STREAM, None).map_err(failed("creating a socket"))?;
-    // Non-blocking, because the listener's backlog may be full.
+    // The probe does not block, because the listener's backlog may be full.
     probe
         .set_nonblocking(true)
         .map_err(failed("setting non-blocking mode"))?;

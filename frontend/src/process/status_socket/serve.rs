@@ -34,6 +34,7 @@ pub(in crate::process) async fn serve(
         let Ok(permit) = Arc::clone(&permits).acquire_owned().await else {
             return;
         };
+
         match listener.accept().await {
             Ok((stream, _)) => {
                 let published = published.borrow().clone();
@@ -70,6 +71,7 @@ async fn answer(mut stream: UnixStream, published: LatestBudget) -> std::io::Res
         }
         len += read;
     };
+
     let answer = match published {
         _ if line != BUDGET_REQUEST.as_bytes() => StatusResponse::error(format!(
             "invalid request: expected `{BUDGET_REQUEST}` followed by a newline"
@@ -80,6 +82,7 @@ async fn answer(mut stream: UnixStream, published: LatestBudget) -> std::io::Res
             StatusResponse::budget(BudgetView::new(&budget, age))
         }
     };
+
     let mut text = serde_json::to_vec(&answer)?;
     text.push(b'\n');
     stream.write_all(&text).await?;
