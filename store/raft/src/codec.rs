@@ -109,6 +109,7 @@ pub(crate) fn membership_from(message: &v1::RaftMembership) -> Result<Membership
             )
         })
         .collect();
+
     if configs.is_empty() && nodes.is_empty() {
         return Ok(Membership::default());
     }
@@ -154,6 +155,7 @@ pub(crate) fn entry_to(entry: &Entry) -> v1::RaftEntry {
         kind: Some(kind),
         checksum: 0,
     };
+
     message.checksum = checksum(&message);
     message
 }
@@ -163,6 +165,7 @@ fn checksum(message: &v1::RaftEntry) -> u32 {
     let Some(Kind::Payload(payload)) = &message.kind else {
         return crc32fast::hash(&message.encode_to_vec());
     };
+
     // The payload is the last field, so with an empty one the encoding ends in its length, a zero byte.
     let mut header = v1::RaftEntry {
         kind: Some(Kind::Payload(Bytes::new())),
@@ -171,6 +174,7 @@ fn checksum(message: &v1::RaftEntry) -> u32 {
     .encode_to_vec();
     header.pop();
     prost::encoding::encode_varint(payload.len() as u64, &mut header);
+
     let mut hasher = crc32fast::Hasher::new();
     hasher.update(&header);
     hasher.update(payload);
@@ -187,6 +191,7 @@ pub(crate) fn entry_from(mut message: v1::RaftEntry) -> Result<Entry, CodecError
     if found != computed {
         return Err(CodecError::Checksum { found, computed });
     }
+
     let payload = match message
         .kind
         .ok_or(CodecError::Missing("the entry's kind"))?

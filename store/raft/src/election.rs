@@ -85,6 +85,7 @@ impl Election {
 
     pub(crate) fn record_peer(&mut self, raft_id: u64, last: Option<LogId>, committed: u64) {
         let now = Instant::now();
+        // After a start or a period of isolation, this node does not know what it has missed, so its wait begins now.
         if self
             .last_contact
             .replace(now)
@@ -92,6 +93,7 @@ impl Election {
         {
             self.connected_at = Some(now);
         }
+
         self.logs.insert(raft_id, (log_end(last), now));
         self.committed = self.committed.max(committed);
     }
@@ -105,7 +107,9 @@ impl Election {
     /// later election.
     pub(crate) fn record_leader(&mut self, committed: u64) {
         self.committed = committed;
-        (self.last_contact, self.connected_at, self.awaited) = (Some(Instant::now()), None, None);
+        self.last_contact = Some(Instant::now());
+        self.connected_at = None;
+        self.awaited = None;
         self.logs.clear();
     }
 
@@ -116,12 +120,11 @@ impl Election {
 
     /// `own` is the last entry of this node's log.
     pub(crate) fn blocked(&self, own: Option<LogId>) -> Option<BlockedElection> {
-        let (committed, available) = (
-            self.committed,
-            self.evidence().best_log.max(log_end(own)).index,
-        );
+        let committed = self.committed;
+        let available = self.evidence().best_log.max(log_end(own)).index;
         let mut missing: Vec<String> = self.missing().cloned().collect();
         missing.sort();
+
         let has_quorum = missing.len() * 2 < self.voters.as_ref()?.len();
         let is_blocked = has_quorum && !missing.is_empty() && available < committed;
         is_blocked.then_some(BlockedElection {
@@ -138,6 +141,7 @@ impl Election {
             Some(waited) if waited < self.window() * 2 => Phase::Starting,
             _ => Phase::Running,
         };
+
         Evidence {
             committed: self.committed,
             best_log: self

@@ -47,6 +47,29 @@ const REACHABLE_WITHIN: Duration = Duration::from_secs(2);
 const CAUGHT_UP_ENTRIES: u64 = 100;
 
 impl MemberMetrics {
+    fn of(raft: &RaftMetrics<Types>, raft_id: u64, node: &NodeAddress, voter: bool) -> Self {
+        // The outer option is `None` unless this node replicates to the member. The inner is until an entry matches.
+        let matched = raft.replication.as_ref().and_then(|all| all.get(&raft_id));
+        let matched_next = matched.map(|id| id.as_ref().map_or(0, |id| id.index.saturating_add(1)));
+        let next = raft
+            .last_log_index
+            .map_or(0, |index| index.saturating_add(1));
+        let last_seen = raft
+            .heartbeat
+            .as_ref()
+            .and_then(|all| all.get(&raft_id))
+            .and_then(Option::as_ref);
+
+        Self {
+            raft_id,
+            node: node.clone(),
+            voter,
+            matched: matched.and_then(|id| id.as_ref().map(|id| id.index)),
+            lag_entries: matched_next.map(|at| next.saturating_sub(at)),
+            seen_ago: last_seen.map(|at| clock::real(at.elapsed())),
+        }
+    }
+
     /// Leader only: whether this member is reachable and has nearly all of the log.
     pub(crate) fn is_caught_up(&self) -> bool {
         self.is_reachable()
@@ -136,32 +159,13 @@ impl NodeMetrics {
         let voters: Vec<u64> = membership.voter_ids().collect();
         let members: Vec<MemberMetrics> = membership
             .nodes()
-            .map(|(id, node)| {
-                let matched = raft.replication.as_ref().and_then(|all| all.get(id));
-                let matched_next =
-                    matched.map(|id| id.as_ref().map_or(0, |id| id.index.saturating_add(1)));
-                let next = raft
-                    .last_log_index
-                    .map_or(0, |index| index.saturating_add(1));
-                let last_seen = raft
-                    .heartbeat
-                    .as_ref()
-                    .and_then(|all| all.get(id))
-                    .and_then(Option::as_ref);
-                MemberMetrics {
-                    raft_id: *id,
-                    node: node.clone(),
-                    voter: voters.contains(id),
-                    matched: matched.and_then(|id| id.as_ref().map(|id| id.index)),
-                    lag_entries: matched_next.map(|at| next.saturating_sub(at)),
-                    seen_ago: last_seen.map(|at| clock::real(at.elapsed())),
-                }
-            })
+            .map(|(id, node)| MemberMetrics::of(raft, *id, node, voters.contains(id)))
             .collect();
         let leader = raft
             .current_leader
             .and_then(|id| members.iter().find(|member| member.raft_id == id))
             .map(|member| member.node.clone());
+
         Self {
             raft_id: raft.id,
             role: match raft.state {
@@ -240,6 +244,7 @@ pub(crate) fn is_quorum_late(raft: &Raft<Types, ReplicatedStateMachine>, timing:
         .voter_ids()
         .nth(1)
         .is_none();
+
     // The window starts before the lease ends, since a proposal waits in Raft's queue before it is checked.
     let late = timing.lease() * 2 / 3..timing.silence * 2;
     !is_alone

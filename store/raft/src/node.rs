@@ -111,6 +111,7 @@ impl<R: Replicated> RaftNode<R> {
                 limit: MAX_PAYLOAD_BYTES,
             });
         }
+
         let written = tokio::select! {
             biased;
             written = self.inner.raft.client_write(Payload(payload)) => written,
@@ -145,6 +146,7 @@ impl<R: Replicated> RaftNode<R> {
             read = self.inner.raft.ensure_linearizable(ReadPolicy::ReadIndex) => read,
             () = self.inner.disk_speed.hung() => return Err(ReadError::NotLeader { leader: None }),
         };
+
         match read {
             Ok(read) => Ok(read.index()),
             Err(RaftError::APIError(LinearizableReadError::ForwardToLeader(forward))) => {
@@ -167,7 +169,8 @@ impl<R: Replicated> RaftNode<R> {
         if status.role != metrics::NodeRole::Leader {
             status.unreached = self.inner.channels.failures().into_keys().collect();
             if self.inner.leader_lost.load(Ordering::Relaxed) {
-                (status.leader_id, status.leader) = (None, None);
+                status.leader_id = None;
+                status.leader = None;
                 status.blocked = self.inner.blocked_election();
             }
         }
@@ -278,6 +281,7 @@ impl<R: Replicated> RaftNode<R> {
         if status.role != metrics::NodeRole::Leader {
             return Err("not the leader".to_owned());
         }
+
         let target = status
             .members
             .iter()
@@ -357,6 +361,7 @@ impl<R: Replicated> RaftNode<R> {
         for task in &tasks {
             task.abort();
         }
+
         if let Err(error) = self.inner.raft.shutdown().await {
             // Log reference: Raft reported an error at shutdown. Check the preceding errors in the log. If
             // there are none and this recurs, report a bug.
@@ -376,7 +381,8 @@ impl<R: Replicated> RaftNode<R> {
             tracing::error!(event = "takeover_failed", "cannot take over: {error}");
         }
 
-        let (log, writer) = (self.inner.log.clone(), self.inner.writer.clone());
+        let log = self.inner.log.clone();
+        let writer = self.inner.writer.clone();
         let closing = tokio::task::spawn_blocking(move || {
             writer.close();
             log.close();
@@ -419,11 +425,15 @@ fn start(
                 .raft(Roster::open(&config).size())
                 .map_err(StartError::Config)?,
         );
-        let (stop, disk_speed) = (Stop::new(), DiskSpeed::new());
+
+        let stop = Stop::new();
+        let disk_speed = DiskSpeed::new();
         let disk = startup::open(&config, &connector, &replica, &stop, &disk_speed).await?;
+
         let scaler = Arc::new(TimeoutScaler::new(config.timing));
         scaler.init(&disk_speed);
         let channels = NodeChannels::new(&config, disk.raft_id, connector, Arc::clone(&scaler));
+
         let machine = ReplicatedStateMachine::new(
             Arc::clone(&replica),
             disk.mark,
@@ -442,6 +452,7 @@ fn start(
         )
         .await
         .map_err(|error| StartError::Raft(error.to_string()))?;
+
         // Until Raft has responded once, its metrics are those of an empty node, and `formation` would request a join
         // although this node has voted. A failure here is reported through the metrics.
         let _ = raft.is_initialized().await;
@@ -453,6 +464,7 @@ fn start(
             disk_speed.clone(),
             stop.clone(),
         ));
+
         let inner = Arc::new(Inner {
             config,
             raft_id: disk.raft_id,
@@ -477,6 +489,7 @@ fn start(
             metrics,
             tasks: Mutex::new(vec![publishing]),
         });
+
         maintenance::update_election(&inner, &metrics::current(&inner.raft));
         let forming = tokio::spawn(formation::run(Arc::clone(&inner)));
         let maintaining = tokio::spawn(maintenance::run(Arc::clone(&inner)));

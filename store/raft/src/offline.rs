@@ -38,14 +38,17 @@ pub fn read(data_dir: &Path, limits: &DiskLimits) -> Result<Option<NodeData>, Di
         }
         _ => return Ok(None),
     }
+
     let dir = DataDir::open(data_dir)?;
     let Some(state_path) = dir.current_state()? else {
         return Ok(None);
     };
+
     // Open the log first: its lock proves that no node is using the directory.
     let log = LogDb::open(&dir.log(), limits)?;
     let state = StateDb::open(&state_path, limits)?;
     let data = read_databases(&state, &log)?;
+
     // Close the databases first, since closing writes files.
     drop((log, state));
     dir.restore_ownership();
@@ -57,10 +60,13 @@ pub(crate) fn read_databases(state: &StateDb, log: &LogDb) -> Result<NodeData, D
     let mut next = mark_of(state)?
         .applied
         .map_or(0, |id| id.index.saturating_add(1));
-    let (mut reader, mut rows) = (state.rows()?, Vec::new());
+
+    let mut reader = state.rows()?;
+    let mut rows = Vec::new();
     while let Some((key, value)) = reader.read()? {
         rows.push((key.to_vec(), value.to_vec()));
     }
+
     let mut entries = Vec::new();
     let mut log_error = None;
     let scanned = log.scan(next, u64::MAX, |index, bytes| {
@@ -75,6 +81,7 @@ pub(crate) fn read_databases(state: &StateDb, log: &LogDb) -> Result<NodeData, D
                 return Ok(false);
             }
         };
+
         if let EntryPayload::Normal(payload) = entry.payload {
             entries.push((index, payload.0));
         }
@@ -84,6 +91,7 @@ pub(crate) fn read_databases(state: &StateDb, log: &LogDb) -> Result<NodeData, D
     if let Err(error) = scanned {
         log_error = Some(error.to_string());
     }
+
     Ok(NodeData {
         rows,
         entries,

@@ -70,7 +70,8 @@ impl<R: Replicated> AnyReplica for TimedLock<R> {
     }
 
     fn load(&self, db: &StateDb) -> Result<AnyState, LoadError> {
-        let (mut state, mut rows) = (R::State::default(), db.rows()?);
+        let mut state = R::State::default();
+        let mut rows = db.rows()?;
         while let Some((key, value)) = rows.read()? {
             R::load(&mut state, key, value)?;
         }

@@ -107,6 +107,7 @@ impl Gate {
             Status::invalid_argument("the RPC does not identify its sender and recipient")
         })?;
         self.check_sender(&call.cluster, &call.from_name)?;
+
         let name = &self.inner.config.name;
         if call.to_raft_id != self.inner.raft_id {
             formation::handle_stale_call(&self.inner, call);
@@ -127,6 +128,7 @@ impl Gate {
                 "`{name}` has taken over as the only voter"
             )));
         }
+
         self.inner
             .scaler
             .record_request(&call.from_name, call.slowest_write_ms);
@@ -141,6 +143,7 @@ impl Gate {
     ) -> Result<AppendEntriesRequest<Types>, Status> {
         self.check_call(message.call.as_ref())?;
         let request = append_request(message).map_err(malformed)?;
+
         let (term, committed) = {
             let receiver = self.inner.raft.metrics();
             let metrics = receiver.borrow_watched();
@@ -150,6 +153,7 @@ impl Gate {
         if request.vote.leader_id.term < term {
             return Ok(request);
         }
+
         for id in request
             .entries
             .iter()
@@ -157,6 +161,7 @@ impl Gate {
             .chain(request.prev_log_id)
         {
             self.inner.channels.inner.peers.check_remembered(id)?;
+            // An entry at a committed index can never have a later term than the last committed one.
             if committed
                 .is_some_and(|own| id.index <= own.index && id.leader_id.term > own.leader_id.term)
             {
@@ -164,6 +169,7 @@ impl Gate {
                 return Err(Status::data_loss(OVERWRITTEN));
             }
         }
+
         self.inner
             .channels
             .election()
@@ -222,13 +228,16 @@ fn append_response(inner: &Inner, result: AppendResult<Types>) -> v1::RaftAppend
         }
         Err(AppendError::HigherVote(vote)) => WireResult::Higher(codec::vote_to(&vote)),
     };
-    // A hung disk delays the report, which would look like a wrong clock. Whole seconds spare the leader updates.
+
+    // The time is set here, because a hung disk would delay the report and make the clock look wrong. It is rounded to
+    // whole seconds, so that the leader does not have to store new process information with every response.
     let unix_ms = unix_ms() / 1000 * 1000;
     let process = Some(v1::ProcessInfo {
         unix_ms,
         ..v1::ProcessInfo::clone(&inner.process.load())
     });
     let last = inner.log.last().as_ref().map(codec::log_id_to);
+
     v1::RaftAppendAnswer {
         result: Some(result),
         write_ms: inner.scaler.own_ms(),
@@ -271,6 +280,7 @@ fn entries(
 ) -> AppendResponses {
     let refused = Arc::new(Mutex::new(None));
     let requests = appends(messages, gate, Arc::clone(&refused));
+
     let node = Arc::clone(inner);
     let responses = inner.raft.stream_append(requests).map(move |response| {
         let result = response.map_err(stopped)?;
@@ -279,6 +289,7 @@ fn entries(
         }
         Ok(append_response(&node, result))
     });
+
     // Responses end when the requests do. If a request was refused, its error is the last response.
     let end = stream::once(async move {
         refused
@@ -293,18 +304,22 @@ fn entries(
 /// Loads a received snapshot in place of the current state, and hands it to openraft.
 async fn install(
     inner: Arc<Inner>,
-    transfer::Incoming {
+    incoming: transfer::Incoming,
+) -> Result<v1::RaftSnapshotAnswer, Status> {
+    let transfer::Incoming {
         vote,
         meta,
         staging,
-    }: transfer::Incoming,
-) -> Result<v1::RaftSnapshotAnswer, Status> {
-    let (last, mark) = (meta.last_log_id, StateMark::installed(&meta));
+    } = incoming;
+    let last = meta.last_log_id;
+    let mark = StateMark::installed(&meta);
+
     inner
         .raft
         .with_state_machine(move |machine| machine.unload(last).boxed())
         .await
         .map_err(stopped)?;
+
     let installed = async {
         let replica = Arc::clone(&inner.replica);
         let received = transfer::blocking(&inner.stop, move || {
@@ -322,6 +337,8 @@ async fn install(
             .map_err(stopped)
     }
     .await;
+
+    // If the snapshot was not installed, the old state has to be loaded again.
     if let Ok(Err(error)) = inner
         .raft
         .with_state_machine(|machine| machine.ensure_loaded().boxed())
@@ -369,18 +386,21 @@ impl RaftApi for RaftService {
         let gate = self.gate(&request)?;
         let message = request.into_inner();
         gate.check_call(message.call.as_ref())?;
+
         let mut vote = VoteRequest::new(
             codec::vote_from(message.ballot.as_ref()).map_err(malformed)?,
             message.last.as_ref().map(codec::log_id_from),
         );
         vote.leadership_transfer_from = self.transferring_leader(&message, &vote.vote).await?;
 
+        // R11: Raft compares the candidate's log only with this node's, which may itself have been reverted.
         let is_allowed = {
             let mut election = self.inner.channels.election();
             let candidate = message.call.as_ref().map_or(0, |call| call.from_raft_id);
             election.record_peer(candidate, vote.last_log_id, message.committed);
             election.allows(vote.last_log_id)
         };
+
         let response = match message.pre_vote {
             _ if !is_allowed => {
                 let own = self.own_vote().await?;
@@ -390,6 +410,7 @@ impl RaftApi for RaftService {
             false => self.inner.raft.vote(vote).await,
         }
         .map_err(stopped)?;
+
         Ok(Response::new(v1::RaftVoteAnswer {
             ballot: Some(codec::vote_to(&response.vote)),
             granted: response.vote_granted,
@@ -405,6 +426,7 @@ impl RaftApi for RaftService {
     ) -> Result<Response<v1::RaftSnapshotAnswer>, Status> {
         let gate = self.gate(&request)?;
         let slot = self.slot(&gate, StreamKind::Snapshot)?;
+
         let inner = &self.inner;
         let incoming = transfer::receive(
             Box::pin(
@@ -418,6 +440,7 @@ impl RaftApi for RaftService {
             &inner.stop,
         )
         .await?;
+
         // A task outlives this call, so the state does not stay unloaded if the leader disconnects.
         let installing = tokio::spawn(install(Arc::clone(inner), incoming));
         installing.await.map_err(stopped)?.map(Response::new)
@@ -430,6 +453,7 @@ impl RaftApi for RaftService {
         let gate = self.gate(&request)?;
         let message = request.into_inner();
         gate.check_call(message.call.as_ref())?;
+
         let from = codec::vote_from(message.from.as_ref()).map_err(malformed)?;
         let last = message.last.as_ref().map(codec::log_id_from);
         let request = TransferLeaderRequest::new(from, message.to_raft_id, last);
@@ -453,6 +477,7 @@ impl RaftApi for RaftService {
         let gate = self.gate(&request)?;
         let message = request.into_inner();
         gate.check_sender(&message.cluster, &message.name)?;
+
         let initialized = self.inner.raft.is_initialized().await.map_err(stopped)?;
         let (membership, leader) = metrics::membership_and_leader(&self.inner.raft);
         if !initialized {
@@ -461,24 +486,25 @@ impl RaftApi for RaftService {
                 .roster()
                 .record_caller(&message.name, &message.address);
         }
+
         // Another process may have the name of a member.
         if membership
             .get_node(&message.raft_id)
             .is_some_and(|member| member.name == message.name)
         {
-            let (channels, name, address) = (
-                self.inner.channels.clone(),
-                message.name.clone(),
-                message.address.clone(),
-            );
+            let channels = self.inner.channels.clone();
+            let name = message.name.clone();
+            let address = message.address.clone();
             tokio::spawn(async move { channels.detect_move(&name, &address).await });
         }
+
         // openraft goes on naming the last leader. It may have come back without its data, and be the node that asks.
         let leader = if self.inner.leader_lost.load(Ordering::Relaxed) {
             None
         } else {
             leader
         };
+
         let status = metrics::current(&self.inner.raft);
         Ok(Response::new(v1::RaftProbeAnswer {
             name: self.inner.config.name.clone(),

@@ -52,43 +52,48 @@ pub(crate) async fn open(
     stop: &Stop,
     disk_speed: &DiskSpeed,
 ) -> Result<OpenedDir, StartError> {
-    let open = |damage: Option<StartError>| {
-        let (config, replica, stop, disk_speed) = (
-            config.clone(),
-            Arc::clone(replica),
-            stop.clone(),
-            disk_speed.clone(),
-        );
-        let opening = tokio::task::spawn_blocking(move || {
-            if let Some(damage) = damage {
-                let aside = rocks::set_aside(&config.data_dir)?;
-                // Log reference: `--rejoin` moved damaged data to the directory shown in `aside`, and the
-                // node is fetching a full copy. Check the disk. When the node has caught up, delete that
-                // directory and remove the flag.
-                tracing::error!(
-                    event = "damage_set_aside",
-                    %damage,
-                    aside = %aside.display(),
-                    "damaged data was set aside; rejoining as an empty node"
-                );
-            }
-            open_once(&config, &*replica, &stop, &disk_speed)
-        });
-        async {
-            opening
-                .await
-                .map_err(|error| StartError::Raft(error.to_string()))?
-        }
-    };
-    match open(None).await {
+    match open_in_background(config, replica, stop, disk_speed, None).await {
         Err(damage @ (StartError::Damaged(_) | StartError::Restore(_) | StartError::Removed))
             if config.on_damage == OnDamage::Rejoin =>
         {
             require_other_leader(config, connector).await?;
-            open(Some(damage)).await
+            open_in_background(config, replica, stop, disk_speed, Some(damage)).await
         }
         result => result,
     }
+}
+
+/// Runs [`open_once`] on a blocking thread. With `damage`, the existing data is set aside first.
+async fn open_in_background(
+    config: &NodeConfig,
+    replica: &Arc<dyn AnyReplica>,
+    stop: &Stop,
+    disk_speed: &DiskSpeed,
+    damage: Option<StartError>,
+) -> Result<OpenedDir, StartError> {
+    let config = config.clone();
+    let replica = Arc::clone(replica);
+    let stop = stop.clone();
+    let disk_speed = disk_speed.clone();
+
+    let opening = tokio::task::spawn_blocking(move || {
+        if let Some(damage) = damage {
+            let aside = rocks::set_aside(&config.data_dir)?;
+            // Log reference: `--rejoin` moved damaged data to the directory shown in `aside`, and the
+            // node is fetching a full copy. Check the disk. When the node has caught up, delete that
+            // directory and remove the flag.
+            tracing::error!(
+                event = "damage_set_aside",
+                %damage,
+                aside = %aside.display(),
+                "damaged data was set aside; rejoining as an empty node"
+            );
+        }
+        open_once(&config, &*replica, &stop, &disk_speed)
+    });
+    opening
+        .await
+        .map_err(|error| StartError::Raft(error.to_string()))?
 }
 
 /// Requires a leader that has quorum without this node, and therefore has all committed data.
@@ -98,6 +103,7 @@ async fn require_other_leader(
 ) -> Result<(), StartError> {
     let scaler = Arc::new(TimeoutScaler::new(config.timing));
     let channels = NodeChannels::new(config, 0, Arc::clone(connector), scaler);
+
     let started = Instant::now();
     loop {
         let responses = probe::query_all(&channels).await;
@@ -114,6 +120,7 @@ async fn require_other_leader(
         if has_leader {
             return Ok(());
         }
+
         if responses.is_empty() || started.elapsed() > LEADER_TIMEOUT {
             return Err(StartError::DataStillNeeded);
         }
@@ -167,6 +174,7 @@ fn open_once(
     let db = Arc::new(open_with_retry(LOCK_TIMEOUT, config, || {
         LogDb::open(&dir.log(), &config.limits)
     })?);
+
     if let Some(what) = dir.condemned() {
         if what == REMOVED {
             return Err(StartError::Removed);
@@ -177,9 +185,11 @@ fn open_once(
         }
         .into());
     }
+
     dir.clean().map_err(damage)?;
     let raft_id = identify(&db, config)?;
     measure(&db, config, raft_id, disk_speed)?;
+
     let state = match dir.current_state()? {
         Some(path) => open_with_retry(LOCK_TIMEOUT, config, || {
             StateDb::open(&path, &config.limits)
@@ -192,6 +202,7 @@ fn open_once(
         }
     };
     let mark = writer::mark_of(&state).map_err(damage)?;
+
     let flushed = Flushed::default();
     let opened = LogStore::open(
         Arc::clone(&db),
@@ -205,8 +216,9 @@ fn open_once(
         OpenLogError::Disk(error) => damage(error),
         OpenLogError::Damage(damage) => damage.into(),
     })?;
+
     // The flusher's thread holds the database, and a damaged one must be closed before it is set aside.
-    check::verify_against_state(&db, (opened.purged, opened.last), &mark)
+    check::verify_against_state(&db, opened.purged, opened.last, &mark)
         .inspect_err(|_| opened.store.close())?;
     let loaded = replica
         .load(&state)
@@ -216,8 +228,12 @@ fn open_once(
             LoadError::Restore(error) => error.into(),
         })?;
     replica.install(loaded);
+
+    // The log may be purged up to the mark only once the rows that RocksDB has recovered are
+    // durable.
     state.flush()?;
     flushed.raise(mark.applied.as_ref());
+
     let side = replica.side_record();
     let writer = StateWriter::start(state, flushed, stop.clone(), side).map_err(|error| {
         DiskError::system(
@@ -226,6 +242,7 @@ fn open_once(
             &error,
         )
     })?;
+
     let applied = mark.applied.map_or(0, |id| id.index);
     tracing::info!(
         event = "data_folder_open",
@@ -254,6 +271,7 @@ fn measure(
         name: config.name.clone(),
         raft_id,
     };
+
     let started = Instant::now();
     for _ in 0..MEASURED_WRITES {
         disk_speed.time(|| db.claim(&identity))?;
@@ -276,6 +294,7 @@ fn identify(db: &LogDb, config: &NodeConfig) -> Result<u64, StartError> {
         }
         return Ok(found.raft_id);
     }
+
     let random = getrandom::u64().map_err(|error| StartError::Random(error.to_string()))?;
     // Zero is not a valid Raft ID.
     let raft_id = (random >> (u64::BITS - RAFT_ID_BITS)).max(1);

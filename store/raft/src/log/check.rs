@@ -49,6 +49,7 @@ pub(crate) fn verify(
         path: db.path().to_owned(),
         what,
     };
+
     let vote = match db.vote()? {
         None => None,
         Some(bytes) => Some(
@@ -66,6 +67,7 @@ pub(crate) fn verify(
                 .map_err(|error| damage(format!("meta/purged: {error}")))?,
         ),
     };
+
     let mut last = purged;
     let mut problem = None;
     let scanned = db.scan(0, u64::MAX, |index, value| {
@@ -90,6 +92,7 @@ pub(crate) fn verify(
         };
         Ok(problem.is_none())
     });
+
     match scanned {
         Ok(()) => {}
         Err(DiskError::Damaged { key, detail, .. }) => {
@@ -100,6 +103,9 @@ pub(crate) fn verify(
     if let Some(what) = problem {
         return Err(damage(what).into());
     }
+
+    // RocksDB silently drops whatever follows a damaged record. Only the mark shows that it was
+    // acknowledged.
     let next = last.map_or(0, |id| id.index.saturating_add(1));
     if next < mark.next_index {
         let lost = mark.next_index - next;
@@ -109,6 +115,7 @@ pub(crate) fn verify(
         ))
         .into());
     }
+
     let term = vote.map_or(0, |vote| vote.leader_id.term);
     if term < mark.vote_term {
         return Err(damage(format!(
@@ -117,6 +124,7 @@ pub(crate) fn verify(
         ))
         .into());
     }
+
     Ok(LogSummary { vote, purged, last })
 }
 
@@ -124,11 +132,13 @@ pub(crate) fn verify(
 /// unless it came from a snapshot.
 pub(crate) fn verify_against_state(
     db: &LogDb,
-    (purged, last): (Option<LogId>, Option<LogId>),
+    purged: Option<LogId>,
+    last: Option<LogId>,
     state: &StateMark,
 ) -> Result<(), LogDamage> {
     let index = |id: Option<LogId>| id.map(|id| id.index);
     let show = |id: Option<LogId>| id.map_or_else(|| "nothing".to_owned(), |id| id.to_string());
+
     if index(purged) > index(state.applied) {
         return Err(LogDamage {
             path: db.path().to_owned(),
@@ -139,6 +149,7 @@ pub(crate) fn verify_against_state(
             ),
         });
     }
+
     let covered = index(state.applied) <= index(last) && state.applied <= last;
     if covered || state.applied == state.installed {
         return Ok(());

@@ -90,6 +90,7 @@ impl DiskSpeed {
             u64::try_from(since).unwrap_or(u64::MAX - 1) + 1,
             Ordering::Relaxed,
         );
+
         let done = write();
         self.shared.started.store(0, Ordering::Relaxed);
         self.shared

@@ -91,6 +91,7 @@ impl Flusher {
             synced,
             failed: None,
         };
+
         let thread = thread::Builder::new()
             .name("log-flusher".into())
             .spawn(move || worker.run(&receiver))?;
@@ -110,6 +111,7 @@ impl Flusher {
             None => Some(job),
         };
         drop(queue);
+
         if let Some(job) = rejected {
             job.completion.notify(Err(self.closed()));
         }
@@ -168,12 +170,14 @@ impl<F: Fn(u64)> Worker<F> {
             let mut batch = LogBatch::default();
             let mut waiting = Vec::new();
             let before = self.mark;
+            // The lowest that the mark gets within this batch, which may remove entries and then append others.
             let mut lowest = before;
             self.add(first, &mut batch, &mut waiting, &mut lowest);
             while batch.bytes() < BATCH_BYTES && waiting.len() < BATCH_WRITES {
                 let Ok(next) = queue.try_recv() else { break };
                 self.add(next, &mut batch, &mut waiting, &mut lowest);
             }
+
             let result = match &self.failed {
                 Some(error) => Err(error.clone()),
                 None => self.disk_speed.time(|| self.flush(batch, before, lowest)),
@@ -184,6 +188,7 @@ impl<F: Fn(u64)> Worker<F> {
                 self.stop.trigger(error.to_string());
                 self.failed = Some(error.clone());
             }
+
             for completion in waiting {
                 completion.notify(result.clone());
             }
@@ -217,6 +222,7 @@ impl<F: Fn(u64)> Worker<F> {
                 batch.purge(upto, mark);
             }
         }
+
         lowest.next_index = lowest.next_index.min(self.mark.next_index);
         waiting.push(job.completion);
     }
@@ -227,11 +233,14 @@ impl<F: Fn(u64)> Worker<F> {
         before: SyncedMark,
         lowest: SyncedMark,
     ) -> Result<(), DiskError> {
+        // The mark must never be ahead of the log, or a crash would look like a loss of acknowledged entries. It is
+        // therefore lowered before the write and raised after it.
         if lowest.next_index < before.next_index {
             self.mark_file.lower(lowest)?;
         }
         self.db.write(batch)?;
         self.mark_file.raise(self.mark)?;
+
         if let Some(last) = self.mark.next_index.checked_sub(1) {
             (self.synced)(last);
         }

@@ -163,13 +163,16 @@ impl LogStore {
             segments,
             ..Memory::default()
         }));
+
         let mark = SyncedMark {
             next_index: checked.last.map_or(0, |id| id.index.saturating_add(1)),
             vote_term: checked.vote.map_or(0, |vote| vote.leader_id.term),
         };
         let synced = Synced::new(stop.clone());
         synced.raise(mark.next_index);
-        let (cache, progress) = (Arc::clone(&memory), synced.clone());
+
+        let cache = Arc::clone(&memory);
+        let progress = synced.clone();
         let flusher = Flusher::start(
             Arc::clone(&db),
             mark_file,
@@ -182,6 +185,7 @@ impl LogStore {
             },
         )
         .map_err(|error| DiskError::system("starting the log writer thread", db.path(), &error))?;
+
         let inner = Inner {
             db: Mutex::new(Some(db)),
             flusher,
@@ -246,6 +250,9 @@ impl LogStore {
     async fn read(&self, from: u64, to: u64, limit: usize) -> Result<Vec<Entry>, io::Error> {
         let mut found = Vec::new();
         let mut bytes = 0_usize;
+
+        // The cache has the newest entries. Unless it covers the start of the range, find where the
+        // disk read ends.
         let disk_to = {
             let memory = self.memory();
             let first = memory
@@ -258,6 +265,7 @@ impl LogStore {
                 .last
                 .map_or(0, |id| id.index.saturating_add(1))
                 .min(to);
+
             if from >= end {
                 return Ok(found);
             }
@@ -271,6 +279,7 @@ impl LogStore {
             }
             end.min(first)
         };
+
         let db = self.db()?;
         let (mut found, full) = tokio::task::spawn_blocking(move || {
             let mut full = false;
@@ -283,6 +292,8 @@ impl LogStore {
         })
         .await
         .map_err(io::Error::other)??;
+
+        // Continue with the cached entries that follow.
         if !full {
             let memory = self.memory();
             let mut bytes = found.iter().map(weight).sum();
@@ -399,6 +410,7 @@ impl RaftLogStorage<Types> for LogStore {
             .iter()
             .map(|entry| (entry.index(), codec::entry_to(entry).encode_to_vec()))
             .collect();
+
         {
             let mut memory = self.memory();
             for entry in entries {
@@ -408,6 +420,7 @@ impl RaftLogStorage<Types> for LogStore {
                 memory.insert(entry);
             }
         }
+
         self.inner
             .flusher
             .submit(Write::Entries(records), Completion::Raft(callback));
@@ -425,12 +438,14 @@ impl RaftLogStorage<Types> for LogStore {
             memory.recount();
             memory.last = last_log_id.max(memory.purged);
         }
+
         self.inner.flusher.write(Write::RemoveFrom(from)).await?;
         self.inner.synced.lower(from);
         Ok(())
     }
 
     async fn purge(&mut self, log_id: LogId) -> Result<(), io::Error> {
+        // Without this check, a crash could leave entries in neither the log nor the state database.
         if !self.inner.flushed.covers(log_id.index) {
             return Err(io::Error::other(format!(
                 "cannot purge the log up to {}: the state on disk only covers entries before {}",
@@ -438,6 +453,7 @@ impl RaftLogStorage<Types> for LogStore {
                 self.inner.flushed.next_index(),
             )));
         }
+
         {
             let mut memory = self.memory();
             if memory.purged >= Some(log_id) {
@@ -448,6 +464,7 @@ impl RaftLogStorage<Types> for LogStore {
             memory.entries = memory.entries.split_off(&log_id.index.saturating_add(1));
             memory.recount();
         }
+
         let mark: v1::RaftLogId = codec::log_id_to(&log_id);
         let write = Write::Purge {
             upto: log_id.index,

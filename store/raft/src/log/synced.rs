@@ -50,7 +50,9 @@ impl Synced {
         if index < self.next_index() {
             return Ok(());
         }
-        let (mut next, mut stopping) = (self.next.subscribe(), self.stop.subscribe());
+
+        let mut next = self.next.subscribe();
+        let mut stopping = self.stop.subscribe();
         tokio::select! {
             biased;
             result = next.wait_for(|next| index < *next) => result.map(drop).map_err(io::Error::other),

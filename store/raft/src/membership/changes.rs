@@ -62,6 +62,7 @@ pub(crate) async fn step(
     let Ok(_guard) = tokio::time::timeout(LOCK_TIMEOUT, inner.membership_lock.lock()).await else {
         return (false, Err(in_progress()));
     };
+
     let mut step = Step {
         inner,
         status: metrics::current(&inner.raft),
@@ -94,6 +95,7 @@ impl Step<'_> {
         if !metrics::is_settled(&self.inner.raft) {
             return Err(in_progress());
         }
+
         update_roster(self.inner);
         match change {
             Change::Add(node) => self.add(node).await,
@@ -110,6 +112,7 @@ impl Step<'_> {
         let Ok(member) = self.member(&node.name) else {
             return self.record(raft_id, node).await;
         };
+
         let NodeAddress { name, address } = node;
         if self
             .incarnations(name)
@@ -146,6 +149,9 @@ impl Step<'_> {
             return Ok(());
         }
         self.member(name)?;
+
+        // The leader does not remove itself. It hands over, and the caller repeats the request on
+        // its successor.
         if leaving
             .iter()
             .any(|member| member.raft_id == self.status.raft_id)
@@ -161,16 +167,19 @@ impl Step<'_> {
                 "{name} has transferred leadership"
             )));
         }
+
         self.set_voters(&[], &leaving).await
     }
 
     async fn replace(&mut self, name: &str, node: &NodeAddress) -> Result<(), ChangeError> {
+        // The request was repeated after the replacement had completed.
         if self.incarnations(name).is_empty()
             && self.was_removed(name)
             && self.member(&node.name).is_ok()
         {
             return Ok(());
         }
+
         self.member(name)?;
         let raft_id = self.check_new_node(node, name).await?;
         if node.name != name
@@ -184,6 +193,7 @@ impl Step<'_> {
                 node.name
             )));
         }
+
         let mut leaving = self.incarnations(name);
         leaving.retain(|member| member.raft_id != raft_id);
         if let Some(voter) = self
@@ -207,6 +217,7 @@ impl Step<'_> {
                 )));
             }
         }
+
         for member in &leaving {
             self.require_stopped(member).await?;
         }
@@ -217,6 +228,7 @@ impl Step<'_> {
                 .roster()
                 .set_observed(&node.name, Some(&node.address));
         }
+
         let is_recorded =
             |member: &&MemberMetrics| member.raft_id == raft_id && member.node == *node;
         let Some(successor) = self.status.members.iter().find(is_recorded).cloned() else {
@@ -226,6 +238,7 @@ impl Step<'_> {
                 node.name
             )));
         };
+
         if leaving.is_empty() {
             return Ok(());
         }
@@ -233,6 +246,7 @@ impl Step<'_> {
             self.changed = true;
             return Ok(());
         }
+
         self.require_caught_up(&successor).await?;
         let replaces_voter = leaving.iter().any(|member| member.voter);
         self.set_voters(replaces_voter.then_some(raft_id).as_slice(), &leaving)
@@ -249,6 +263,7 @@ impl Step<'_> {
                  if the directory is lost, run `leasehold nodes replace {name} {address}`"
             )));
         }
+
         if member.node == *node {
             Ok(())
         } else {
@@ -267,6 +282,7 @@ impl Step<'_> {
                  {name}` first"
             )));
         }
+
         self.require_caught_up(&member).await?;
         self.hand_over(&member).await
     }
@@ -286,17 +302,20 @@ impl Step<'_> {
         promoted: &[u64],
         leaving: &[MemberMetrics],
     ) -> Result<(), ChangeError> {
-        let ids = |voter: bool| -> BTreeSet<u64> {
-            leaving
-                .iter()
-                .filter(|member| member.voter == voter)
-                .map(|member| member.raft_id)
-                .collect()
-        };
-        let (voters, learners) = (ids(true), ids(false));
+        let mut voters = BTreeSet::new();
+        let mut learners = BTreeSet::new();
+        for member in leaving {
+            if member.voter {
+                voters.insert(member.raft_id);
+            } else {
+                learners.insert(member.raft_id);
+            }
+        }
+
         if !promoted.is_empty() || !voters.is_empty() {
             self.require_quorum(promoted, leaving).await?;
         }
+
         self.commit(ChangeMembers::Batch(vec![
             ChangeMembers::RemoveNodes(learners),
             ChangeMembers::AddVoterIds(promoted.iter().copied().collect()),
@@ -319,6 +338,7 @@ impl Step<'_> {
         if !self.dry_run {
             // Fails only if the node is stopping, which also ends its leadership.
             let _ = self.inner.raft.trigger().transfer_leader(to.raft_id).await;
+
             let mut receiver = self.inner.metrics.clone();
             let elected = async {
                 receiver
@@ -371,6 +391,13 @@ impl Step<'_> {
             .collect()
     }
 
+    fn is_member(&self, raft_id: u64) -> bool {
+        self.status
+            .members
+            .iter()
+            .any(|member| member.raft_id == raft_id)
+    }
+
     fn was_removed(&self, name: &str) -> bool {
         self.inner.channels.roster().removed().contains(name)
     }
@@ -379,26 +406,24 @@ impl Step<'_> {
     async fn check_new_node(&self, node: &NodeAddress, leaving: &str) -> Result<u64, ChangeError> {
         require_compatible_address(node, &self.remaining(&[leaving, &node.name]), true)?;
         let response = self.verify_node(node).await?;
-        let is_member = |raft_id| {
-            self.status
-                .members
-                .iter()
-                .any(|member| member.raft_id == raft_id)
-        };
-        if response.blank || is_member(response.raft_id) {
+
+        if response.blank || self.is_member(response.raft_id) {
             return Ok(response.raft_id);
         }
+
         if self.was_removed(&node.name) {
             return Err(ChangeError::Refused(format!(
                 "{node} still has the data of a removed member; start it with --rejoin or with an empty \
                  data directory"
             )));
         }
+
         // A failed leader may have started to add it.
         let known = response.membership.unwrap_or_default().members;
-        if known.is_empty() || known.iter().any(|member| is_member(member.raft_id)) {
+        if known.is_empty() || known.iter().any(|member| self.is_member(member.raft_id)) {
             return Ok(response.raft_id);
         }
+
         Err(ChangeError::Refused(format!(
             "{node} belongs to another cluster with the same name. A node bootstraps a new cluster if its \
              node file lists no existing member. Stop it, empty its data directory, list {} under \
@@ -481,15 +506,12 @@ impl Step<'_> {
         promoted: &[u64],
         leaving: &[MemberMetrics],
     ) -> Result<Vec<MemberMetrics>, ChangeError> {
-        let stays =
-            |member: &&MemberMetrics| leaving.iter().all(|other| other.raft_id != member.raft_id);
-        let votes = |member: &&MemberMetrics| member.voter || promoted.contains(&member.raft_id);
         let voters: Vec<&MemberMetrics> = self
             .status
             .members
             .iter()
-            .filter(stays)
-            .filter(votes)
+            .filter(|member| leaving.iter().all(|other| other.raft_id != member.raft_id))
+            .filter(|member| member.voter || promoted.contains(&member.raft_id))
             .collect();
         if voters.is_empty() {
             return Err(ChangeError::Refused(format!(
@@ -497,11 +519,15 @@ impl Step<'_> {
                 names(leaving.iter())
             )));
         }
+
         let mut probes = Vec::new();
         for member in &voters {
             probes.push(self.check_running(member));
         }
-        let (mut ready, mut lagging, mut down) = (Vec::new(), Vec::new(), Vec::new());
+
+        let mut ready = Vec::new();
+        let mut lagging = Vec::new();
+        let mut down = Vec::new();
         for (member, reached) in voters.iter().zip(futures::future::join_all(probes).await) {
             let group = match reached {
                 Ok(()) if member.raft_id == self.status.raft_id || member.is_caught_up() => {
@@ -512,6 +538,7 @@ impl Step<'_> {
             };
             group.push((*member).clone());
         }
+
         let needed = voters.len() / 2 + 1;
         if ready.len() >= needed {
             Ok(ready)

@@ -55,6 +55,7 @@ pub(crate) fn update_roster(inner: &Inner) {
     if membership.get_node(&inner.raft_id).is_none() {
         return;
     }
+
     // Of several incarnations of a name, a voter overrides a learner, and an incoming voter overrides both.
     let voters = membership
         .get_joint_config()
@@ -65,6 +66,7 @@ pub(crate) fn update_roster(inner: &Inner) {
     let members = nodes
         .map(|node| (node.name.clone(), node.address.clone()))
         .collect();
+
     if inner
         .channels
         .roster()

@@ -49,6 +49,7 @@ async fn find_cluster(inner: &Inner) {
     let mut backoff = MIN_BACKOFF;
     let mut last_logged = String::new();
     let mut name_conflicts = 0;
+
     // The cluster may have grown since the node file was written.
     let started = Instant::now();
     while started.elapsed() < BOOTSTRAP_DELAY
@@ -58,6 +59,7 @@ async fn find_cluster(inner: &Inner) {
     {
         tokio::time::sleep(MIN_BACKOFF).await;
     }
+
     // Deliberately no timeout: a node waits for its cluster indefinitely.
     while !metrics::current(&inner.raft).is_voter() {
         let round = probe_round(inner).await;
@@ -66,6 +68,7 @@ async fn find_cluster(inner: &Inner) {
         } else {
             0
         };
+
         match round {
             Ok(Round::NameConflict) if name_conflicts < NAME_CONFLICT_ROUNDS => {}
             Ok(Round::NameConflict) => {
@@ -88,6 +91,7 @@ async fn find_cluster(inner: &Inner) {
                 return;
             }
         }
+
         tokio::time::sleep(backoff).await;
         backoff = (backoff * 2).min(MAX_BACKOFF);
     }
@@ -101,14 +105,17 @@ async fn find_cluster(inner: &Inner) {
 async fn watch_membership(inner: &Inner) {
     // Announce this node's current address, in case the others have an old one.
     probe_others(inner).await;
+
     let mut rounds = 0;
     while metrics::current(&inner.raft).is_voter() {
         tokio::time::sleep(MAX_BACKOFF).await;
+
         let status = metrics::current(&inner.raft);
-        let is_missing = |member: &metrics::MemberMetrics| {
-            member.raft_id != inner.raft_id && !member.is_reachable()
-        };
-        if status.role == metrics::NodeRole::Leader && status.members.iter().any(is_missing) {
+        let has_missing_member = status
+            .members
+            .iter()
+            .any(|member| member.raft_id != inner.raft_id && !member.is_reachable());
+        if status.role == metrics::NodeRole::Leader && has_missing_member {
             // The missing members may have been restored as a new cluster, or have taken over this one.
             for (_, response) in probe_others(inner).await {
                 if let Ok(response) = response {
@@ -116,6 +123,8 @@ async fn watch_membership(inner: &Inner) {
                 }
             }
         }
+
+        // No leader contacts a node that was removed or replaced, so the node has to ask.
         let responses = if inner.leader_lost.load(Ordering::Relaxed) {
             probe_others(inner).await
         } else {
@@ -132,6 +141,7 @@ async fn watch_membership(inner: &Inner) {
         {
             return inner.stop.trigger(reason);
         }
+
         let replaced = is_replaced(&inner.config.name, inner.raft_id, received());
         rounds = if replaced { rounds + 1 } else { 0 };
         if rounds == REPLACED_ROUNDS {
@@ -152,6 +162,7 @@ async fn probe_others(inner: &Inner) -> ProbeResults {
             .ok()
             .and_then(|response| response.lineage.clone())
             .unwrap_or_default();
+        // A cluster ID of 0 is not known yet, so it contradicts no other.
         if own != 0 && ![0, own].contains(&theirs.cluster_id) {
             *response = Err(Status::unavailable("it belongs to another cluster"));
             if theirs.predecessors.contains(&own) {
@@ -260,6 +271,7 @@ async fn probe_round(inner: &Inner) -> Result<Round, String> {
             _ => None,
         })
         .collect();
+
     // A single refusing node may itself be misconfigured, so give up only if all refuse.
     let accepted = responses
         .iter()
@@ -271,28 +283,40 @@ async fn probe_round(inner: &Inner) -> Result<Round, String> {
     {
         return Err(first.clone());
     }
-    let incarnation_of =
-        |response: &v1::RaftProbeAnswer| response.lineage.as_ref().map_or(0, |l| l.incarnation);
-    let may_join = |response: &v1::RaftProbeAnswer| match &inner.config.formation {
-        // The cluster being replaced may still be running.
-        Formation::Planned { incarnation, .. } => {
-            response.leader.is_some() && incarnation_of(response) >= *incarnation
-        }
-        _ => !response.blank,
-    };
+
+    let formation = &inner.config.formation;
     let formed = responses
         .iter()
         .filter_map(|(node, response)| match response {
-            Ok(response) if may_join(response) => Some((node, response)),
+            Ok(response) if may_join(formation, response) => Some((node, response)),
             _ => None,
         });
     // Prefer a node that has a leader to one that is partitioned.
     let formed =
         formed.max_by_key(|(_, response)| (response.leader.is_some(), incarnation_of(response)));
+
     match formed {
         Some((node, response)) => join_existing(inner, node, response).await,
         None => bootstrap_or_wait(inner, &responses, &refused).await,
     }
+}
+
+/// Whether a response comes from a cluster that this node should join.
+fn may_join(formation: &Formation, response: &v1::RaftProbeAnswer) -> bool {
+    match formation {
+        // The cluster being replaced may still be running.
+        Formation::Planned { incarnation, .. } => {
+            response.leader.is_some() && incarnation_of(response) >= *incarnation
+        }
+        _ => !response.blank,
+    }
+}
+
+fn incarnation_of(response: &v1::RaftProbeAnswer) -> u32 {
+    response
+        .lineage
+        .as_ref()
+        .map_or(0, |lineage| lineage.incarnation)
 }
 
 /// Handles the response of a member of an existing cluster.
@@ -312,6 +336,7 @@ async fn join_existing(
             "this node is a member, but the leader has not contacted it yet".into(),
         ));
     }
+
     let Some(leader) = &response.leader else {
         return Ok(Round::Wait(format!(
             "{node} is a member, but has no leader. Start a quorum of nodes with their existing data \
@@ -331,16 +356,12 @@ async fn request_join(inner: &Inner, leader: &v1::RaftMember) -> Result<Round, S
         name: leader.name.clone(),
         address: leader.address.clone(),
     };
-    let (name, address) = (
-        inner.config.name.clone(),
-        inner.channels.inner.address.clone(),
-    );
     let request = v1::RaftJoinRequest {
         cluster: inner.config.cluster.clone(),
         node: Some(v1::RaftMember {
             raft_id: inner.raft_id,
-            name,
-            address,
+            name: inner.config.name.clone(),
+            address: inner.channels.inner.address.clone(),
         }),
         has_data: inner
             .raft
@@ -348,6 +369,7 @@ async fn request_join(inner: &Inner, leader: &v1::RaftMember) -> Result<Round, S
             .await
             .map_err(|error| error.to_string())?,
     };
+
     let response = async {
         let mut client = inner.channels.client(&leader)?;
         client.join(request).await.map(tonic::Response::into_inner)
@@ -355,6 +377,7 @@ async fn request_join(inner: &Inner, leader: &v1::RaftMember) -> Result<Round, S
     let response = tokio::time::timeout(JOIN_TIMEOUT, response)
         .await
         .unwrap_or_else(|_| Err(Status::deadline_exceeded("no response")));
+
     match response.map(|response| response.outcome) {
         Ok(Some(Outcome::Joined(_))) => {
             tracing::info!(event = "joined", "this node has joined the cluster");
@@ -388,6 +411,7 @@ async fn bootstrap_or_wait(
     if initialized {
         return Ok(Round::Wait("no other member is reachable".into()));
     }
+
     let (founders, is_planned) = match &inner.config.formation {
         Formation::JoinOnly { advice } => return Ok(Round::Wait(advice.clone())),
         Formation::Listed { .. } => (&inner.config.members, false),
@@ -395,6 +419,7 @@ async fn bootstrap_or_wait(
     };
     let first = founders.first().map_or("", |node| node.name.as_str());
     let is_first = first == inner.config.name;
+
     let mut members = BTreeMap::new();
     for (node, response) in responses {
         let founder = founders.iter().find(|founder| founder.name == node.name);
@@ -409,6 +434,8 @@ async fn bootstrap_or_wait(
             }
             _ => {}
         }
+
+        // An unreachable node may belong to an existing cluster. Bootstrapping without it could create a second one.
         let Ok(response) = response else {
             let why = refused.first().cloned().unwrap_or_else(|| {
                 format!("{node} is unreachable; bootstrapping a cluster requires all known nodes")
@@ -418,6 +445,7 @@ async fn bootstrap_or_wait(
         if founder.is_none() {
             continue;
         }
+
         if is_first && response.name != node.name {
             return Err(format!(
                 "the node at {} is `{}`, not `{}`; correct the list of store nodes",
@@ -438,11 +466,13 @@ async fn bootstrap_or_wait(
         }
         members.insert(response.raft_id, node.clone());
     }
+
     if !is_first {
         return Ok(Round::Wait(format!(
             "`{first}` will bootstrap the cluster when all listed nodes are reachable"
         )));
     }
+
     if let Some(own) = inner.config.own_address() {
         members.insert(inner.raft_id, own.clone());
     }
@@ -452,6 +482,7 @@ async fn bootstrap_or_wait(
                 .into(),
         );
     }
+
     tracing::info!(
         event = "founding",
         members = members.len(),

@@ -32,10 +32,12 @@ pub(crate) async fn step(inner: &Inner, node: &v1::RaftMember, has_data: bool) -
             node.name
         ));
     }
+
     if metrics::current(&inner.raft).role != NodeRole::Leader {
         let (_, leader) = metrics::membership_and_leader(&inner.raft);
         return Outcome::Redirect(v1::RaftRedirect { leader });
     }
+
     // This can wait for an entry to be applied, so it must not hold up membership changes.
     let has_invitation = inner.invites(&node.name);
     let Ok(_guard) = inner.membership_lock.try_lock() else {
@@ -45,6 +47,7 @@ pub(crate) async fn step(inner: &Inner, node: &v1::RaftMember, has_data: bool) -
         return Outcome::Retry("a membership change is in progress".into());
     }
     update_roster(inner);
+
     // The members may have changed before the lock was taken.
     let status = metrics::current(&inner.raft);
     let was_removed = inner.channels.roster().removed().contains(&node.name);
@@ -59,6 +62,8 @@ pub(crate) async fn step(inner: &Inner, node: &v1::RaftMember, has_data: bool) -
     {
         return reject_non_member(inner, node, was_removed, has_data).await;
     }
+
+    // Earlier incarnations are about to be replaced, so none of them may still be running.
     let earlier: Vec<_> = status
         .members
         .iter()
@@ -81,6 +86,7 @@ pub(crate) async fn step(inner: &Inner, node: &v1::RaftMember, has_data: bool) -
             Liveness::Dead => {}
         }
     }
+
     let known = status
         .members
         .iter()
@@ -88,6 +94,8 @@ pub(crate) async fn step(inner: &Inner, node: &v1::RaftMember, has_data: bool) -
     if earlier.is_empty() && known.is_some_and(|member| member.voter) {
         return Outcome::Joined(v1::RaftJoined {});
     }
+
+    // A new incarnation starts as a learner.
     let Some(known) = known else {
         let mut member = NodeAddress {
             name: node.name.clone(),
@@ -98,6 +106,7 @@ pub(crate) async fn step(inner: &Inner, node: &v1::RaftMember, has_data: bool) -
             inner.channels.detect_move(&node.name, &node.address).await;
             member = inner.channels.resolve(&member);
         }
+
         tracing::info!(
             event = "node_joins",
             "{} is joining and must catch up before it can vote",
@@ -113,19 +122,22 @@ pub(crate) async fn step(inner: &Inner, node: &v1::RaftMember, has_data: bool) -
             Outcome::Learning(v1::RaftLearning { entries_behind })
         });
     };
-    let ids = |voter: bool| -> BTreeSet<u64> {
-        earlier
-            .iter()
-            .filter(|member| member.voter == voter)
-            .map(|member| member.raft_id)
-            .collect()
-    };
-    let (old_voters, old_learners) = (ids(true), ids(false));
+
+    let mut old_voters = BTreeSet::new();
+    let mut old_learners = BTreeSet::new();
+    for member in &earlier {
+        if member.voter {
+            old_voters.insert(member.raft_id);
+        } else {
+            old_learners.insert(member.raft_id);
+        }
+    }
     if !old_learners.is_empty()
         && let Err(why) = commit_change(inner, ChangeMembers::RemoveNodes(old_learners)).await
     {
         return Outcome::Retry(why);
     }
+
     if old_voters.is_empty() && !is_invited {
         let name = &node.name;
         return Outcome::Retry(format!(
@@ -136,6 +148,7 @@ pub(crate) async fn step(inner: &Inner, node: &v1::RaftMember, has_data: bool) -
         let entries_behind = known.lag_entries.or(status.last_log).unwrap_or(0);
         return Outcome::Learning(v1::RaftLearning { entries_behind });
     }
+
     let suffix = if old_voters.is_empty() {
         ""
     } else {
@@ -173,7 +186,9 @@ async fn reject_non_member(
             _ => Outcome::Retry("cannot reach a quorum".into()),
         };
     }
-    let (name, address) = (&node.name, &node.address);
+
+    let name = &node.name;
+    let address = &node.address;
     let what = if was_removed {
         "was removed from the store"
     } else {

@@ -133,6 +133,7 @@ impl NodeChannels {
             Some(known) => has_moved(&known, address).await,
             None => false,
         };
+
         if self
             .roster()
             .set_observed(name, has_moved.then_some(address))
@@ -173,6 +174,7 @@ impl NodeChannels {
         {
             return Ok(channel.clone());
         }
+
         let channel = self.connect(node)?;
         channels.insert(key, (node.clone(), channel.clone()));
         Ok(channel)

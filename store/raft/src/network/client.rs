@@ -105,6 +105,24 @@ impl Peer {
         Unreachable::from_string(text)
     }
 
+    /// Records what a response to an append request says about the node, and decodes its result.
+    fn read_response(&self, response: v1::RaftAppendAnswer) -> Result<AppendResult<Types>, Status> {
+        let shared = &self.channels.inner;
+        shared
+            .scaler
+            .record_response(&self.node.name, response.write_ms);
+        shared.peers.set_format(self.target, response.format);
+        shared
+            .peers
+            .set_process(&self.node.name, response.process.as_ref());
+
+        if let Some(last) = &response.last {
+            shared.peers.check_remembered(codec::log_id_from(last))?;
+        }
+        appends::decode(response)
+    }
+
+    /// Resolves when `trim` gives up on this node.
     async fn until_too_slow(&self, mut too_slow: watch::Receiver<BTreeSet<u64>>) -> Status {
         while too_slow.changed().await.is_ok() {
             if too_slow.borrow().contains(&self.target) {
@@ -132,6 +150,7 @@ impl Peer {
             pre_vote,
             committed: self.channels.election().committed(),
         };
+
         let work = async {
             let mut client = self.client()?;
             let response = self
@@ -141,9 +160,13 @@ impl Peer {
                 .inner
                 .scaler
                 .record_response(&self.node.name, response.write_ms);
+
             let vote = codec::vote_from(response.ballot.as_ref())
                 .map_err(|error| Status::internal(format!("invalid response: {error}")))?;
             let last = response.last.as_ref().map(codec::log_id_from);
+
+            // The candidate applies R11 too, because it may know of committed entries that the
+            // voter does not.
             let mut election = self.channels.election();
             election.record_peer(self.target, last, response.committed);
             Ok(VoteResponse::new(
@@ -152,6 +175,7 @@ impl Peer {
                 response.granted && election.allows(request.last_log_id),
             ))
         };
+
         work.await
             .map_err(|error: Status| self.unreachable(&error).into())
     }
@@ -193,6 +217,7 @@ impl RaftNetworkV2<Types> for Peer {
         let heartbeat = self.purpose == Purpose::Heartbeat;
         let shared = Arc::clone(&self.channels.inner);
         let too_slow = shared.peers.too_slow.subscribe();
+
         let mut commits = CommitNotifications::default();
         let is_watched = Arc::clone(&commits.is_watched);
         let input = input.filter(move |request| {
@@ -206,6 +231,7 @@ impl RaftNetworkV2<Types> for Peer {
                 .or(request.prev_log_id);
             shared.peers.record_sent(request.vote.leader_id.term, last);
         });
+
         let requests = appends::messages(
             input,
             self.call(),
@@ -213,10 +239,12 @@ impl RaftNetworkV2<Types> for Peer {
             heartbeat,
             Arc::clone(&in_flight),
         );
+
         // End the request stream when the responses are dropped. Otherwise the connection would keep sending entries.
         let cancel = CancellationToken::new();
         let requests = requests.take_until(cancel.clone().cancelled_owned());
         let cancel = cancel.drop_guard();
+
         Box::pin(async move {
             let opened = match self.client() {
                 Ok(mut client) => {
@@ -231,30 +259,19 @@ impl RaftNetworkV2<Types> for Peer {
                 }),
                 Err(error) => return Err(self.unreachable(&error).into()),
             };
+
+            // The stream ends after the first refusal or error.
             let peer: &'s Self = self;
             let stream = stream::unfold(Some((responses, cancel)), move |state| {
-                let (in_flight, too_slow) = (Arc::clone(&in_flight), too_slow.clone());
+                let in_flight = Arc::clone(&in_flight);
+                let too_slow = too_slow.clone();
                 async move {
                     let (mut responses, cancel) = state?;
                     let response = tokio::select! {
                         response = in_flight.next_response(&mut responses, RESPONSE_TIMEOUT) => response?,
                         error = peer.until_too_slow(too_slow), if !heartbeat => Err(error),
                     };
-                    let result = response.and_then(|response| {
-                        let shared = &peer.channels.inner;
-                        shared
-                            .scaler
-                            .record_response(&peer.node.name, response.write_ms);
-                        shared.peers.set_format(peer.target, response.format);
-                        shared
-                            .peers
-                            .set_process(&peer.node.name, response.process.as_ref());
-                        if let Some(last) = &response.last {
-                            shared.peers.check_remembered(codec::log_id_from(last))?;
-                        }
-                        appends::decode(response)
-                    });
-                    match result {
+                    match response.and_then(|response| peer.read_response(response)) {
                         Ok(Ok(matched)) => Some((Ok(Ok(matched)), Some((responses, cancel)))),
                         Ok(Err(refused)) => Some((Ok(Err(refused)), None)),
                         Err(error) => Some((Err(peer.unreachable(&error).into()), None)),
@@ -292,19 +309,23 @@ impl RaftNetworkV2<Types> for Peer {
         let SnapshotData::Checkpoint(checkpoint) = snapshot.snapshot else {
             return Err(NetworkError::from_string("only a local checkpoint can be sent").into());
         };
+
         let fetch = Arc::new(OnceLock::new());
         self.channels
             .inner
             .peers
             .record_sent(vote.leader_id.term, checkpoint.meta.last_log_id);
         let outgoing = transfer::send(checkpoint, self.call(), &vote);
-        let (started, fetches) = (Arc::clone(&fetch), Arc::clone(&self.channels.inner.fetches));
+
+        let started = Arc::clone(&fetch);
+        let fetches = Arc::clone(&self.channels.inner.fetches);
         let progress = Progress::default();
         let sent = progress.clone();
         let chunks = ReceiverStream::new(outgoing.chunks).inspect(move |_| {
             sent.record();
             started.get_or_init(|| fetches.start());
         });
+
         let work = async {
             let mut client = self.client()?;
             let response = progress
@@ -321,6 +342,7 @@ impl RaftNetworkV2<Types> for Peer {
             response = work => response,
             closed = cancel => return Err(closed.into()),
         };
+
         // An error while reading the snapshot explains why the other node refused it as incomplete.
         if let Ok(Err(error)) = outgoing.read.await {
             let error = openraft::AnyError::new(&error);
@@ -330,6 +352,7 @@ impl RaftNetworkV2<Types> for Peer {
             )
             .into());
         }
+
         match response {
             Ok(peer_vote) => {
                 if peer_vote == vote
@@ -364,6 +387,7 @@ impl RaftNetworkV2<Types> for Peer {
             to_raft_id: *request.to_node_id(),
             last: request.last_log_id().map(codec::log_id_to),
         };
+
         let work = async {
             let mut client = self.client()?;
             self.with_timeout(
@@ -372,6 +396,7 @@ impl RaftNetworkV2<Types> for Peer {
             )
             .await
         };
+
         match work.await {
             Ok(response) if response.refused.is_empty() => Ok(Ok(())),
             Ok(response) => {

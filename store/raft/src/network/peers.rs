@@ -45,6 +45,7 @@ impl Peers {
         if sent.is_some_and(|(term, index)| id.leader_id.term == term && id.index > index) {
             self.is_reverted.store(true, Ordering::Relaxed);
         }
+
         if self.is_reverted() {
             Err(Status::data_loss("a leader was reverted to older data"))
         } else {

@@ -39,6 +39,7 @@ pub(crate) async fn query_all(channels: &NodeChannels) -> ProbeResults {
             (node, response)
         });
     let responses = futures::future::join_all(probes).await;
+
     let received: Vec<_> = responses
         .iter()
         .filter_map(|(_, response)| response.as_ref().ok())

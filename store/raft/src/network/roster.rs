@@ -85,6 +85,7 @@ impl Roster {
     pub(crate) fn save(&self) -> io::Result<()> {
         let path = self.file.lock().unwrap_or_else(PoisonError::into_inner);
         let text = serde_json::to_vec_pretty(&self.state().saved)?;
+
         let temp = path.with_extension("next");
         let mut file = File::create(&temp)?;
         file.write_all(&text)?;
@@ -111,6 +112,7 @@ impl Roster {
             );
             all
         };
+
         all.extend(self.listed.clone());
         all.remove(&self.own);
         all.into_iter()
@@ -143,6 +145,7 @@ impl Roster {
         let is_stale = |at| {
             outdated.get(name) == Some(at) || former.get(name).is_some_and(|all| all.contains(at))
         };
+
         let listed = self.listed.get(name).filter(|listed| !is_stale(*listed));
         let called = state.callers.get(name).map(|(address, _)| address);
         listed
@@ -196,6 +199,7 @@ impl Roster {
         if !members.is_empty() {
             state.reported = members;
         }
+
         let before = state.saved.removed.len();
         state.saved.removed.extend(
             responses
@@ -219,10 +223,13 @@ impl Roster {
             callers,
             observed,
         } = &mut *state;
+
         // Raft replays earlier memberships after a restart.
         if saved.raft_id == raft_id && index <= saved.index {
             return false;
         }
+
+        // Remember the addresses that are no longer current.
         for (name, address) in saved
             .members
             .iter()
@@ -234,6 +241,7 @@ impl Roster {
                 .or_default()
                 .insert(address.clone());
         }
+
         for name in saved
             .members
             .keys()
@@ -244,6 +252,9 @@ impl Roster {
             reported.remove(name);
             observed.remove(name);
         }
+
+        // A member that has moved, or has been added again, is no longer at the address in the node
+        // file.
         for (name, address) in members.iter().filter(|(name, _)| **name != self.own) {
             let has_moved = match saved.members.get(name) {
                 Some(before) => before != address,
@@ -258,8 +269,11 @@ impl Roster {
                 );
             }
         }
+
         callers.clear();
-        (saved.raft_id, saved.index, saved.members) = (raft_id, index, members);
+        saved.raft_id = raft_id;
+        saved.index = index;
+        saved.members = members;
         true
     }
 

@@ -81,14 +81,16 @@ impl TimeoutScaler {
     pub(crate) fn adapt(&self, disk_speed: &DiskSpeed) {
         let target_percent = self.target_percent(disk_speed);
         let current = clock::percent();
-        let next = match target_percent {
-            _ if target_percent > current => target_percent.min(current + (current / 10).max(1)),
+        let next = if target_percent > current {
+            target_percent.min(current + (current / 10).max(1))
+        } else {
             // Shrink timeouts slowly, so that one fast write has no effect.
-            _ => target_percent.max(current - current / 50),
+            target_percent.max(current - current / 50)
         };
         if next != current {
             clock::set_percent(next);
         }
+
         self.log_slow_disk(target_percent);
     }
 
@@ -115,13 +117,15 @@ impl TimeoutScaler {
     fn log_slow_disk(&self, target_percent: u32) {
         let mut speeds = self.speeds();
         let own = percent_for(speeds.own, self.timing);
+
         if own > clock::NORMAL
             && speeds
                 .warned_at
                 .is_none_or(|at| at.elapsed() > WARN_INTERVAL)
         {
             speeds.warned_at = Some(Instant::now());
-            let (write_ms, silence) = (speeds.own.as_millis(), self.timing.silence);
+            let write_ms = speeds.own.as_millis();
+            let silence = self.timing.silence;
             // Log reference: Disk writes are slow enough to delay the replacement of a failed leader. Move
             // the data directory to a faster or dedicated disk.
             tracing::warn!(

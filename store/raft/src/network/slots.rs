@@ -26,12 +26,18 @@ impl StreamKind {
     }
 }
 
-type Open = BTreeMap<(String, StreamKind), Vec<(u64, CancellationToken)>>;
+#[derive(Debug, Default)]
+struct Open {
+    /// The number of the latest slot.
+    last_number: u64,
+    /// The number and token of each slot, oldest first, by caller and kind.
+    streams: BTreeMap<(String, StreamKind), Vec<(u64, CancellationToken)>>,
+}
 
 /// The open streams of a node; clones share them.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Slots {
-    open: Arc<Mutex<(u64, Open)>>,
+    open: Arc<Mutex<Open>>,
 }
 
 /// A stream's slot, released on drop.
@@ -47,15 +53,18 @@ pub(crate) struct Slot {
 impl Slots {
     pub(crate) fn acquire(&self, caller: &str, kind: StreamKind) -> Slot {
         let mut guard = self.open.lock().unwrap_or_else(PoisonError::into_inner);
-        let (last, open) = &mut *guard;
-        *last += 1;
-        let (number, key, cancel) = (*last, (caller.to_owned(), kind), CancellationToken::new());
-        let streams = open.entry(key.clone()).or_default();
+        guard.last_number += 1;
+        let number = guard.last_number;
+        let key = (caller.to_owned(), kind);
+        let cancel = CancellationToken::new();
+
+        let streams = guard.streams.entry(key.clone()).or_default();
         if streams.len() >= kind.limit() {
             let (_, oldest) = streams.remove(0);
             oldest.cancel();
         }
         streams.push((number, cancel.clone()));
+
         Slot {
             slots: self.clone(),
             key,
@@ -72,12 +81,12 @@ impl Drop for Slot {
             .open
             .lock()
             .unwrap_or_else(PoisonError::into_inner);
-        let Some(streams) = guard.1.get_mut(&self.key) else {
+        let Some(streams) = guard.streams.get_mut(&self.key) else {
             return;
         };
         streams.retain(|(number, _)| *number != self.number);
         if streams.is_empty() {
-            guard.1.remove(&self.key);
+            guard.streams.remove(&self.key);
         }
     }
 }
@@ -106,6 +115,6 @@ mod tests {
         let again = slots.acquire("b", StreamKind::Snapshot);
         assert!(snapshot.cancel.is_cancelled() && !again.cancel.is_cancelled());
         drop((taken, other, snapshot, again, newest));
-        assert!(slots.open.lock().unwrap().1.is_empty());
+        assert!(slots.open.lock().unwrap().streams.is_empty());
     }
 }

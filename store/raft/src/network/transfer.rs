@@ -44,6 +44,7 @@ pub(crate) fn send(checkpoint: Arc<Checkpoint>, call: v1::RaftCall, vote: &Vote)
         last: meta.last_log_id.as_ref().map(codec::log_id_to),
         membership: Some(codec::stored_membership_to(&meta.last_membership)),
     };
+
     tokio::task::spawn_blocking(move || {
         // The receiver may have been dropped.
         drop(done.send(send_chunks(&checkpoint, header, &sender)));
@@ -51,47 +52,65 @@ pub(crate) fn send(checkpoint: Arc<Checkpoint>, call: v1::RaftCall, vote: &Vote)
     Outgoing { chunks, read }
 }
 
+/// Numbers the chunks of one snapshot and adds their checksums.
+struct ChunkSender<'a> {
+    sender: &'a mpsc::Sender<v1::RaftSnapshotChunk>,
+    number: u64,
+}
+
+impl ChunkSender<'_> {
+    /// Sends a chunk. Returns false if the receiver was dropped.
+    fn put(&mut self, part: Part) -> bool {
+        let body = v1::RaftSnapshotBody { part: Some(part) }.encode_to_vec();
+        let chunk = v1::RaftSnapshotChunk {
+            format: CHUNK_FORMAT,
+            number: self.number,
+            checksum: crc32fast::hash(&body),
+            body,
+        };
+        self.number += 1;
+        self.sender.blocking_send(chunk).is_ok()
+    }
+
+    fn put_rows(&mut self, rows: Vec<v1::RaftSnapshotRow>) -> bool {
+        self.put(Part::Rows(v1::RaftSnapshotRows { rows }))
+    }
+}
+
+/// Sends a whole checkpoint. It is not an error if the receiver is dropped first.
 fn send_chunks(
     checkpoint: &Checkpoint,
     header: v1::RaftSnapshotHeader,
     sender: &mpsc::Sender<v1::RaftSnapshotChunk>,
 ) -> Result<(), DiskError> {
-    let mut number = 0;
-    // Sends a chunk. Returns false if the receiver was dropped.
-    let mut put = |part: Part| {
-        let body = v1::RaftSnapshotBody { part: Some(part) }.encode_to_vec();
-        let checksum = crc32fast::hash(&body);
-        let chunk = v1::RaftSnapshotChunk {
-            format: CHUNK_FORMAT,
-            number,
-            checksum,
-            body,
-        };
-        number += 1;
-        sender.blocking_send(chunk).is_ok()
-    };
-    if !put(Part::Header(header)) {
+    let mut chunks = ChunkSender { sender, number: 0 };
+    if !chunks.put(Part::Header(header)) {
         return Ok(());
     }
-    let (mut rows, mut bytes, mut count, mut is_open) = (Vec::new(), 0_usize, 0_u64, true);
+
     let db = checkpoint.open()?;
     let mut reader = db.rows()?;
-    while is_open && let Some((key, value)) = reader.read()? {
+    let mut rows = Vec::new();
+    let mut bytes = 0_usize;
+    let mut count = 0_u64;
+    while let Some((key, value)) = reader.read()? {
         bytes = bytes.saturating_add(key.len()).saturating_add(value.len());
         rows.push(v1::RaftSnapshotRow {
             key: key.to_vec(),
             value: value.to_vec(),
         });
         count += 1;
+
         if bytes >= CHUNK_BYTES {
             bytes = 0;
-            is_open = put(Part::Rows(v1::RaftSnapshotRows {
-                rows: std::mem::take(&mut rows),
-            }));
+            if !chunks.put_rows(std::mem::take(&mut rows)) {
+                return Ok(());
+            }
         }
     }
-    if is_open && (rows.is_empty() || put(Part::Rows(v1::RaftSnapshotRows { rows }))) {
-        put(Part::End(v1::RaftSnapshotEnd { rows: count }));
+
+    if rows.is_empty() || chunks.put_rows(rows) {
+        chunks.put(Part::End(v1::RaftSnapshotEnd { rows: count }));
     }
     Ok(())
 }
@@ -116,6 +135,7 @@ pub(crate) async fn receive(
         return Err(bad("missing header"));
     };
     check(header.call.as_ref())?;
+
     let vote = codec::vote_from(header.ballot.as_ref()).map_err(damaged)?;
     let last_membership =
         codec::stored_membership_from(header.membership.as_ref()).map_err(damaged)?;
@@ -123,9 +143,12 @@ pub(crate) async fn receive(
         last_log_id: header.last.as_ref().map(codec::log_id_from),
         last_membership,
     };
+
     let path = dir.new_state();
     let mut staging = blocking(stop, move || StagingDb::create(path, &limits)).await?;
-    let (mut count, mut last_key) = (0_u64, None::<Vec<u8>>);
+
+    let mut count = 0_u64;
+    let mut last_key: Option<Vec<u8>> = None;
     // Reads one chunk per iteration until the stream ends, fails or times out.
     loop {
         match next(&mut chunks, &mut number).await? {
@@ -165,6 +188,7 @@ async fn next(
         .await
         .map_err(|_| Status::deadline_exceeded("no snapshot data received for 30 seconds"))?
         .ok_or_else(|| bad("unexpected end of stream"))??;
+
     if chunk.format != CHUNK_FORMAT {
         return Err(bad(&format!(
             "unsupported chunk format {}, expected {CHUNK_FORMAT}",
@@ -184,6 +208,7 @@ async fn next(
             computed,
         }));
     }
+
     *number += 1;
     let body = v1::RaftSnapshotBody::decode(chunk.body.as_slice())
         .map_err(|error| damaged(error.into()))?;

@@ -37,6 +37,7 @@ impl DataDir {
     pub fn open(root: &Path) -> Result<Self, DiskError> {
         let fail = |error: io::Error| DiskError::system("opening the data directory", root, &error);
         make_private(root).map_err(fail)?;
+
         let dir = Self {
             root: root.to_owned(),
             next: AtomicU64::new(1),
@@ -121,10 +122,12 @@ impl DataDir {
             .file_name()
             .map(|name| name.to_string_lossy().into_owned())
             .unwrap_or_default();
+
         let temp = self.root.join("state.next");
         let mut file = File::create(&temp).map_err(fail)?;
         file.write_all(name.as_bytes()).map_err(fail)?;
         file.sync_all().map_err(fail)?;
+
         fs::rename(&temp, self.root.join(CURRENT)).map_err(fail)?;
         sync_dir(&self.root).map_err(fail)
     }
@@ -133,7 +136,8 @@ impl DataDir {
     /// open those created by root.
     pub(crate) fn restore_ownership(&self) {
         let owned = fs::metadata(&self.root).and_then(|root| {
-            let (user, group) = (root.uid(), root.gid());
+            let user = root.uid();
+            let group = root.gid();
             if Uid::effective().is_root() && user != 0 {
                 chown_recursive(&self.root, user, group)
             } else {
@@ -206,17 +210,23 @@ pub fn set_aside(root: &Path) -> Result<PathBuf, DiskError> {
 /// that was never in a cluster are deleted instead. After an interruption, it must be called again.
 pub fn leave_cluster(root: &Path, limits: &DiskLimits) -> Result<Option<PathBuf>, DiskError> {
     let fail = |error: io::Error| DiskError::system("setting old data aside", root, &error);
-    let (log, temp) = (root.join("log"), root.join("replaced.tmp"));
+    let log = root.join("log");
+    let temp = root.join("replaced.tmp");
+
     // Every member has saved a vote. A log that cannot be read is kept.
     let is_unused =
         log.exists() && matches!(LogDb::open(&log, limits).and_then(|db| db.vote()), Ok(None));
+
     move_databases(root, &temp, &[ROSTER]).map_err(fail)?;
-    let target = (!is_unused).then(|| unused_path(root, "replaced"));
-    let done = target.as_ref().map_or_else(
-        || fs::remove_dir_all(&temp),
-        |target| fs::rename(&temp, target),
-    );
-    done.and_then(|()| sync_dir(root)).map_err(fail)?;
+    let target = if is_unused {
+        fs::remove_dir_all(&temp).map_err(fail)?;
+        None
+    } else {
+        let target = unused_path(root, "replaced");
+        fs::rename(&temp, &target).map_err(fail)?;
+        Some(target)
+    };
+    sync_dir(root).map_err(fail)?;
     Ok(target)
 }
 
@@ -227,6 +237,7 @@ fn unused_path(root: &Path, prefix: &str) -> PathBuf {
 
 fn move_databases(root: &Path, target: &Path, other_files: &[&str]) -> io::Result<()> {
     fs::create_dir_all(target)?;
+
     let mut names: Vec<String> = Vec::new();
     for entry in fs::read_dir(root)? {
         let name = entry?.file_name().to_string_lossy().into_owned();
@@ -238,6 +249,7 @@ fn move_databases(root: &Path, target: &Path, other_files: &[&str]) -> io::Resul
             names.push(name);
         }
     }
+
     names.sort();
     for name in names {
         fs::rename(root.join(&name), target.join(&name))?;
@@ -278,6 +290,7 @@ fn make_private(root: &Path) -> io::Result<()> {
     {
         fs::create_dir_all(parent)?;
     }
+
     match DirBuilder::new().mode(OWNER_ONLY).create(root) {
         Err(error) if error.kind() == io::ErrorKind::AlreadyExists && root.is_dir() => {}
         Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
@@ -288,10 +301,12 @@ fn make_private(root: &Path) -> io::Result<()> {
         }
         result => return result,
     }
+
     let mode = fs::metadata(root)?.permissions().mode() & 0o7777;
     if mode & 0o077 == 0 {
         return Ok(());
     }
+
     let path = root.display();
     if mode & STICKY != 0 {
         // Leave the permissions unchanged, because other users need them.
@@ -304,6 +319,7 @@ fn make_private(root: &Path) -> io::Result<()> {
         );
         return Ok(());
     }
+
     match fs::set_permissions(root, Permissions::from_mode(OWNER_ONLY)) {
         // Log reference: The data directory contains a secret and was readable by other users, so the node
         // changed its mode to 0700. No action is needed unless another tool resets the permissions.

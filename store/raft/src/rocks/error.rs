@@ -104,7 +104,8 @@ impl DiskError {
     }
 
     pub fn system(operation: &'static str, path: &Path, error: &io::Error) -> Self {
-        let (path, detail) = (path.to_owned(), error.to_string());
+        let path = path.to_owned();
+        let detail = error.to_string();
         match error.kind() {
             io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => Self::Full {
                 operation,

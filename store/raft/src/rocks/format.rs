@@ -20,12 +20,14 @@ const FORMAT_VERSION: u32 = 1;
 pub(crate) fn open(
     path: &Path,
     kind: &str,
-    (rows, configure_rows): (&'static str, fn(&mut Options)),
+    rows: &'static str,
+    configure_rows: fn(&mut Options),
     buffer_bytes: usize,
     cache: &Cache,
     recycled_logs: usize,
 ) -> Result<DB, DiskError> {
     let database = options::database(buffer_bytes, cache, recycled_logs);
+
     // The default column is unused, but must be configured too. RocksDB preallocates each log file according to the
     // largest buffer of any column, and the default size would fill a small disk until the space is released.
     let columns = [DEFAULT_COLUMN_FAMILY_NAME, META, rows].map(|name| {
@@ -37,6 +39,7 @@ pub(crate) fn open(
     });
     let db = DB::open_cf_descriptors(&database, path, columns)
         .map_err(|error| DiskError::rocks("opening the database", path, &error))?;
+
     let wanted = format!("{kind}/{FORMAT_VERSION}");
     let meta = column(&db, META, path)?;
     match db
@@ -53,6 +56,7 @@ pub(crate) fn open(
             });
         }
         None => {
+            // Only an empty database is new. One with rows has lost its marker.
             let rows = column(&db, rows, path)?;
             let mut rest = db.raw_iterator_cf(rows);
             rest.seek_to_first();
@@ -64,6 +68,7 @@ pub(crate) fn open(
                 ));
             }
             drop(rest);
+
             let mut synced = WriteOptions::default();
             synced.set_sync(true);
             db.put_cf_opt(meta, FORMAT_KEY, wanted.as_bytes(), &synced)

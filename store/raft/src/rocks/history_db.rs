@@ -47,7 +47,8 @@ impl HistoryDb {
         let db = format::open(
             path,
             "history",
-            (CHANGES, configure_changes),
+            CHANGES,
+            configure_changes,
             BUFFER_BYTES,
             &cache,
             0,
@@ -135,7 +136,8 @@ impl<'a> HistoryColumn<'a> {
 
     /// Deletes the rows before key `end`, and frees their space.
     pub fn delete_before(self, end: &[u8]) -> Result<(), DiskError> {
-        let (db, first) = (&self.history.db, &[0][..]);
+        let db = &self.history.db;
+        let first = &[0][..];
         db.delete_range_cf(self.handle, first, end)
             .map_err(|error| self.history.write_error(&error))?;
         db.compact_range_cf(self.handle, Some(first), Some(end));

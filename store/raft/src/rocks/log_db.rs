@@ -78,10 +78,9 @@ impl LogDb {
         let db = format::open(
             path,
             "log",
+            ENTRIES,
             // Most entries are purged without ever being read.
-            (ENTRIES, |column| {
-                column.set_compression_type(DBCompressionType::None)
-            }),
+            |column| column.set_compression_type(DBCompressionType::None),
             limits.log_buffer_bytes,
             &cache,
             options::RECYCLED_LOGS,
@@ -129,6 +128,7 @@ impl LogDb {
     pub fn write(&self, batch: LogBatch) -> Result<(), DiskError> {
         let meta = format::column(&self.db, META, &self.path)?;
         let entries = format::column(&self.db, ENTRIES, &self.path)?;
+
         let mut writes = WriteBatch::default();
         for change in batch.changes {
             match change {
@@ -144,6 +144,7 @@ impl LogDb {
                 }
             }
         }
+
         self.db
             .write_opt(writes, &synced())
             .map_err(|error| DiskError::rocks("writing log entries", &self.path, &error))
@@ -159,6 +160,7 @@ impl LogDb {
         let entries = format::column(&self.db, ENTRIES, &self.path)?;
         let mut rows = self.db.raw_iterator_cf_opt(entries, options::read_once());
         rows.seek(from.to_be_bytes());
+
         while let Some((key, value)) = rows.item() {
             let index = key.try_into().map(u64::from_be_bytes).map_err(|_| {
                 DiskError::damaged(
@@ -172,6 +174,7 @@ impl LogDb {
             }
             rows.next();
         }
+
         rows.status()
             .map_err(|error| DiskError::rocks("reading log entries", &self.path, &error))
     }

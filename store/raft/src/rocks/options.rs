@@ -47,6 +47,7 @@ pub(crate) fn database(buffer_bytes: usize, cache: &Cache, recycled_logs: usize)
     options.set_wal_recovery_mode(DBRecoveryMode::PointInTime);
     options.set_recycle_log_file_num(recycled_logs);
     options.set_atomic_flush(true);
+
     // There is only one writer thread.
     options.set_allow_concurrent_memtable_write(false);
     options.set_db_write_buffer_size(buffer_bytes);
@@ -55,10 +56,12 @@ pub(crate) fn database(buffer_bytes: usize, cache: &Cache, recycled_logs: usize)
             .unwrap_or(u64::MAX)
             .saturating_mul(2),
     );
+
     options.set_max_background_jobs(2);
     options.set_max_open_files(512);
     options.set_max_file_opening_threads(1);
     options.set_bytes_per_sync(u64::try_from(MIB).unwrap_or(u64::MAX));
+
     // Bound RocksDB's diagnostic log.
     options.set_keep_log_file_num(2);
     options.set_max_log_file_size(4 * MIB);
@@ -71,6 +74,7 @@ pub(crate) fn column(buffer_bytes: usize, cache: &Cache) -> Options {
     // Rows and entries are read in long runs, and large blocks cost less to compress and to find.
     blocks.set_block_size(BLOCK_BYTES);
     blocks.set_cache_index_and_filter_blocks(true);
+
     let mut options = Options::default();
     options.set_block_based_table_factory(&blocks);
     options.set_compression_type(DBCompressionType::Lz4);
@@ -83,6 +87,7 @@ pub(crate) fn column(buffer_bytes: usize, cache: &Cache) -> Options {
 pub(crate) fn write_heavy(column: &mut Options) {
     // A vector sorted once at flush is cheaper than a skip list searched for each row.
     column.set_memtable_factory(MemtableFactory::Vector);
+
     // Every file spans the whole key space, so levelled compaction would rewrite a level for each few files. Merge
     // runs of similar size instead, and everything once it has doubled, since a restart reads outdated rows too.
     let mut compaction = UniversalCompactOptions::default();
@@ -91,6 +96,7 @@ pub(crate) fn write_heavy(column: &mut Options) {
     column.set_compaction_style(DBCompactionStyle::Universal);
     column.set_universal_compaction_options(&compaction);
     column.set_level_zero_file_num_compaction_trigger(16);
+
     // New files pile up while ten million rows are merged.
     column.set_level_zero_slowdown_writes_trigger(96);
     column.set_level_zero_stop_writes_trigger(128);

@@ -46,7 +46,8 @@ impl StateDb {
             format::open(
                 path,
                 "state",
-                (ROWS, options::write_heavy),
+                ROWS,
+                options::write_heavy,
                 limits.state_buffer_bytes,
                 cache,
                 0,
@@ -113,11 +114,15 @@ impl StateDb {
             .iter()
             .map(|(key, value)| key.len() + value.map_or(0, <[u8]>::len))
             .sum();
+
         // A file takes several syncs, and small ones have to be compacted more often.
         if bytes > self.batch_bytes / 4 {
             return self.ingest([(MARK_ROW, Some(mark))].into_iter().chain(rows));
         }
-        let (column, mut writes) = (self.column(ROWS)?, WriteBatch::default());
+
+        let column = self.column(ROWS)?;
+        let mut writes = WriteBatch::default();
+        // A mark that came with a table file would override the one that is written below.
         writes.delete_cf(column, MARK_ROW);
         for (key, value) in rows {
             match value {
@@ -129,6 +134,7 @@ impl StateDb {
         self.db
             .write(writes)
             .map_err(|error| self.write_error(&error))?;
+
         // RocksDB flushes a full memtable only at the next write, which on an idle node may be long after a burst.
         self.db
             .write(WriteBatch::default())
@@ -141,7 +147,9 @@ impl StateDb {
         &self,
         mut rows: impl Iterator<Item = ChangedRow<'r>>,
     ) -> Result<(), DiskError> {
-        let (path, fail) = (self.path.join(NEW_FILE), |error| self.write_error(&error));
+        let path = self.path.join(NEW_FILE);
+        let fail = |error| self.write_error(&error);
+
         // After a crash, this name may still be a hard link to a live table, which must not be overwritten.
         if let Err(error) = std::fs::remove_file(&path)
             && error.kind() != std::io::ErrorKind::NotFound
@@ -152,6 +160,7 @@ impl StateDb {
                 &error,
             ));
         }
+
         let mut file = SstFileWriter::create(&self.file_options);
         file.open(&path).map_err(fail)?;
         let written = rows.try_for_each(|(key, value)| match value {
@@ -159,6 +168,7 @@ impl StateDb {
             None => file.delete(key),
         });
         written.and_then(|()| file.finish()).map_err(fail)?;
+
         let mut options = IngestExternalFileOptions::default();
         options.set_move_files(true);
         self.db
@@ -171,6 +181,7 @@ impl StateDb {
         if let Some(mark) = self.read_mark(ROWS, MARK_ROW)? {
             self.write([], &mark)?;
         }
+
         let fail = |error| DiskError::rocks("flushing the state database", &self.path, &error);
         let mut wait = FlushOptions::default();
         wait.set_wait(true);
@@ -225,6 +236,7 @@ impl RowReader<'_> {
         } else {
             self.rows.seek(FIRST_ROW);
         }
+
         let row = self.rows.item();
         if row.is_none() {
             let fail = |error| DiskError::rocks("reading the state database", self.path, &error);

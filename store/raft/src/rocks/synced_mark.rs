@@ -43,12 +43,14 @@ impl SyncedMarkFile {
             .truncate(false)
             .open(path)
             .map_err(fail)?;
+
         let mut bytes = [0; LENGTH];
         let mark = match file.read_exact_at(&mut bytes, 0) {
             Ok(()) => decode(&bytes).unwrap_or_default(),
             Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => SyncedMark::default(),
             Err(error) => return Err(fail(error)),
         };
+
         Ok((
             Self {
                 file,

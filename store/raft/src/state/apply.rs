@@ -51,11 +51,16 @@ impl Disk {
         let path = self.dir.new_snapshot();
         let mark = self.writer.checkpoint(&path)?;
         let checkpoint = Arc::new(Checkpoint::new(path, mark, self.limits));
+
         let mut current = self.current.lock().unwrap_or_else(PoisonError::into_inner);
         let newer = current
             .as_ref()
             .is_none_or(|old| old.meta.last_log_id <= checkpoint.meta.last_log_id);
-        let old = newer.then(|| current.replace(Arc::clone(&checkpoint)));
+        let old = if newer {
+            current.replace(Arc::clone(&checkpoint))
+        } else {
+            None
+        };
         drop(current);
         // Removes the old directory outside the lock, unless a transfer is still using it.
         drop(old);
@@ -113,7 +118,8 @@ impl ReplicatedStateMachine {
     /// Undoes [`Self::unload`], unless a snapshot has been installed since.
     pub(crate) async fn ensure_loaded(&mut self) -> Result<(), io::Error> {
         if self.is_unloaded {
-            let (replica, writer) = (Arc::clone(&self.replica), self.disk.writer.clone());
+            let replica = Arc::clone(&self.replica);
+            let writer = self.disk.writer.clone();
             let load = move || -> Result<_, io::Error> {
                 let db = writer
                     .current_db()?
@@ -164,15 +170,18 @@ impl ReplicatedStateMachine {
                 Received::prepare(replica, copy, mark)?
             }
         };
+
         let db = received.staging.keep();
         disk.dir.switch_to(db.path())?;
         replica.install(received.state);
+
         let old = disk.writer.replace(db, mark);
         if let Some(old) = old {
             let old_path = old.path().to_owned();
             drop(old);
             snapshot::remove(&old_path);
         }
+
         disk.make_checkpoint()?;
         Ok(())
     }
@@ -193,7 +202,9 @@ impl RaftStateMachine<Types> for ReplicatedStateMachine {
         self.ensure_loaded().await?;
         while let Some((entry, responder)) = entries.try_next().await? {
             let id = entry.log_id;
+            // Otherwise the state database could get ahead of the log, which looks like a loss of entries at startup.
             self.synced.wait_for(id.index).await?;
+
             let (response, rows) = match entry.payload {
                 EntryPayload::Blank => (ApplyResponse::default(), Rows::default()),
                 EntryPayload::Membership(membership) => {
@@ -205,6 +216,7 @@ impl RaftStateMachine<Types> for ReplicatedStateMachine {
                     (applied.outcome, applied.rows)
                 }
             };
+
             self.mark.applied = Some(id);
             self.disk.writer.push(rows, self.mark.clone()).await?;
             if let Some(responder) = responder {
@@ -235,9 +247,12 @@ impl RaftStateMachine<Types> for ReplicatedStateMachine {
         snapshot: SnapshotData,
     ) -> Result<(), io::Error> {
         let mark = StateMark::installed(meta);
-        let (replica, disk, new) = (Arc::clone(&self.replica), self.disk.clone(), mark.clone());
+        let replica = Arc::clone(&self.replica);
+        let disk = self.disk.clone();
+        let new = mark.clone();
         blocking(move || Self::install(&*replica, &disk, &new, snapshot)).await?;
-        (self.mark, self.is_unloaded) = (mark, false);
+        self.mark = mark;
+        self.is_unloaded = false;
 
         // Log reference: The leader's log no longer had the entries that this node lacked, so it has sent its whole state.
         tracing::info!(

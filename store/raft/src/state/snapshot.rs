@@ -111,7 +111,8 @@ impl StagingDb {
         path: PathBuf,
         limits: &DiskLimits,
     ) -> Result<Self, DiskError> {
-        let (mut staging, mut rows) = (Self::create(path, limits)?, source.rows()?);
+        let mut staging = Self::create(path, limits)?;
+        let mut rows = source.rows()?;
         while let Some((key, value)) = rows.read()? {
             staging.add(vec![RaftSnapshotRow {
                 key: key.to_vec(),

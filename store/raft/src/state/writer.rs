@@ -69,6 +69,7 @@ impl StateWriter {
             stop,
             side,
         });
+
         let worker = Arc::clone(&shared);
         let thread = thread::Builder::new()
             .name("state-copier".into())
@@ -89,6 +90,7 @@ impl StateWriter {
                 if let Some(error) = &pending.failed {
                     return Err(error.clone());
                 }
+
                 // With nothing pending, no write would end the wait.
                 if pending.mark.is_none() || !self.shared.is_urgent(&pending) {
                     pending.bytes += rows.size();
@@ -116,6 +118,7 @@ impl StateWriter {
                 detail,
             });
         };
+
         self.shared.write_pending(db)?;
         self.shared.flush(db)?;
         db.checkpoint(target)?;
@@ -125,19 +128,22 @@ impl StateWriter {
     /// Writes pending rows and returns the database. Blocks.
     pub(crate) fn current_db(&self) -> Result<Option<Arc<StateDb>>, DiskError> {
         let guard = self.shared.db();
-        guard
-            .as_ref()
-            .map(|db| self.shared.write_pending(db).map(|()| Arc::clone(db)))
-            .transpose()
+        let Some(db) = guard.as_ref() else {
+            return Ok(None);
+        };
+        self.shared.write_pending(db)?;
+        Ok(Some(Arc::clone(db)))
     }
 
     /// Replaces the database, discards pending rows and returns the old database. Blocks.
     pub(crate) fn replace(&self, db: StateDb, mark: &StateMark) -> Option<Arc<StateDb>> {
         let mut current = self.shared.db();
         let mut pending = self.shared.pending();
-        (pending.rows, pending.bytes) = (Vec::new(), 0);
+        pending.rows = Vec::new();
+        pending.bytes = 0;
         pending.mark = None;
         drop(pending);
+
         self.shared.flushed.raise(mark.applied.as_ref());
         self.shared.drained.notify_waiters();
         current.replace(Arc::new(db))
@@ -147,6 +153,7 @@ impl StateWriter {
     pub(crate) fn close(&self) {
         self.shared.pending().closing = true;
         self.shared.wake.notify_one();
+
         let thread = self
             .thread
             .lock()
@@ -159,6 +166,7 @@ impl StateWriter {
                 .trigger("the state database writer thread panicked");
             return;
         }
+
         let Some(db) = self.shared.db().take() else {
             return;
         };
@@ -207,6 +215,7 @@ impl Shared {
                     return;
                 }
             }
+
             {
                 let guard = self.db();
                 let Some(db) = guard.as_ref() else { return };
@@ -214,6 +223,7 @@ impl Shared {
                     return;
                 }
             }
+
             let pending = self.pending();
             if !pending.closing {
                 // Closing or more rows may end the wait early. No row is lost in either case.
@@ -235,6 +245,9 @@ impl Shared {
             (std::mem::take(&mut pending.rows), pending.mark.take())
         };
         self.drained.notify_waiters();
+
+        // A restart does not replay the entries that the state database has, so what was derived
+        // from them is saved first.
         if let Some(side) = &self.side {
             side.save();
         }
@@ -242,6 +255,7 @@ impl Shared {
             Some(mark) => db.write(rows.iter().flat_map(Rows::iter), &mark.encode()),
             None => Ok(()),
         };
+
         if let Err(error) = &result {
             self.stop.trigger(error.to_string());
             self.pending().failed = Some(error.clone());

@@ -30,20 +30,24 @@ fn is_recent(seen_ago: Option<Duration>) -> bool {
 
 /// Runs until the node stops.
 pub(crate) async fn run(inner: Arc<Inner>) {
-    let (mut peer_monitor, mut leader_monitor) = (PeerMonitor::default(), LeaderMonitor::default());
+    let mut peer_monitor = PeerMonitor::default();
+    let mut leader_monitor = LeaderMonitor::default();
     let mut stale_learners = StaleLearners::default();
     let mut hung_since = None;
     let mut transferred_at: Option<Instant> = None;
+
     loop {
         tokio::time::sleep(CHECK_INTERVAL).await;
         if inner.channels.inner.peers.is_reverted() {
             return inner
                 .condemn("this machine was reverted to a snapshot taken while it was the leader");
         }
+
         let hung_for = inner.disk_speed.check();
         log_disk_status(&inner, &mut hung_since, hung_for);
         inner.scaler.adapt(&inner.disk_speed);
         update_roster(&inner);
+
         // Use Raft's own view: the published metrics report a leader with a hung disk as a follower.
         let status = metrics::current(&inner.raft);
         update_election(&inner, &status);
@@ -60,6 +64,7 @@ pub(crate) async fn run(inner: Arc<Inner>) {
             }
             continue;
         }
+
         leader_monitor = LeaderMonitor::default();
         inner.leader_lost.store(false, Ordering::Relaxed);
         if hung_for.is_some() {
@@ -69,6 +74,7 @@ pub(crate) async fn run(inner: Arc<Inner>) {
             }
             continue;
         }
+
         peer_monitor.check(Instant::now(), &status, &inner.channels);
         let stale = stale_learners.check(Instant::now(), &status);
         settle_members(&inner, &status, stale).await;
@@ -133,6 +139,7 @@ async fn transfer_leadership(inner: &Inner, status: &NodeMetrics) {
         })
         .max_by_key(|member| member.matched);
     let Some(target) = target else { return };
+
     // Log reference: The leader is transferring leadership because its disk is not responding. Fix the
     // storage. The node recovers without a restart.
     tracing::warn!(
@@ -165,6 +172,7 @@ async fn settle_members(inner: &Inner, status: &NodeMetrics, stale: BTreeSet<u64
     if !is_joint && stale.is_empty() {
         return;
     }
+
     let Ok(_guard) = inner.membership_lock.try_lock() else {
         return;
     };
@@ -173,6 +181,7 @@ async fn settle_members(inner: &Inner, status: &NodeMetrics, stale: BTreeSet<u64
             event = "membership_completed",
             "completing a membership change started by a previous leader"
         );
+        // A change of voters ends with a single set of them, even if it adds none.
         ChangeMembers::AddVoterIds(BTreeSet::new())
     } else {
         for member in status
@@ -203,20 +212,15 @@ impl StaleLearners {
     /// Returns the learners that have been continuously stale for long enough. The delay matters because a voter that
     /// has just lost its disk still looks alive, and the learner is then its replacement.
     fn check(&mut self, at: Instant, status: &NodeMetrics) -> BTreeSet<u64> {
-        let is_alive = |name: &str| {
-            status.members.iter().any(|member| {
-                let is_alive = is_recent(member.seen_ago) || member.raft_id == status.raft_id;
-                member.voter && member.node.name == name && is_alive
-            })
-        };
         let stale = status
             .members
             .iter()
-            .filter(|member| !member.voter && is_alive(&member.node.name));
+            .filter(|member| !member.voter && has_live_voter(status, &member.node.name));
         let since = stale
             .map(|m| (m.raft_id, self.since.get(&m.raft_id).copied().unwrap_or(at)))
             .collect();
         self.since = since;
+
         let threshold = clock::real(LIVENESS_WINDOW * 2);
         let expired = self
             .since
@@ -224,6 +228,13 @@ impl StaleLearners {
             .filter(|(_, since)| at.saturating_duration_since(**since) > threshold);
         expired.map(|(raft_id, _)| *raft_id).collect()
     }
+}
+
+fn has_live_voter(status: &NodeMetrics, name: &str) -> bool {
+    status.members.iter().any(|member| {
+        let is_alive = is_recent(member.seen_ago) || member.raft_id == status.raft_id;
+        member.voter && member.node.name == name && is_alive
+    })
 }
 
 #[cfg(test)]

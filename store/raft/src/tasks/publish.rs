@@ -20,7 +20,9 @@ pub(crate) async fn run(
     disk_speed: DiskSpeed,
     stop: Stop,
 ) {
-    let (mut receiver, mut is_hung) = (raft.metrics(), disk_speed.subscribe());
+    let mut receiver = raft.metrics();
+    let mut is_hung = disk_speed.subscribe();
+
     // Ends when Raft does.
     loop {
         let failed = {
@@ -39,6 +41,7 @@ pub(crate) async fn run(
                 let old = std::mem::replace(current, status);
                 wakes_subscribers(&old, current)
             });
+
             match &metrics.running_state {
                 Ok(()) | Err(openraft::errors::Fatal::Stopped) => None,
                 Err(error) => Some(error.to_string()),
@@ -47,6 +50,7 @@ pub(crate) async fn run(
         if let Some(error) = failed {
             stop.trigger(format!("Raft has stopped: {error}"));
         }
+
         tokio::select! {
             changed = receiver.changed() => if changed.is_err() { return },
             Ok(()) = is_hung.changed() => {}

@@ -43,6 +43,7 @@ impl PeerMonitor {
         if events.is_empty() {
             return;
         }
+
         let failures = channels.failures();
         let why = |node: &NodeAddress| {
             failures
@@ -51,8 +52,10 @@ impl PeerMonitor {
         };
         let (reachable, all) = status.reachable_voters();
         let needed = all / 2 + 1;
+
         for (node, change) in events {
-            let (name, address) = (&node.name, channels.resolve(&node).address);
+            let name = &node.name;
+            let address = channels.resolve(&node).address;
             match change {
                 Event::Down => tracing::warn!(
                     event = "node_silent",
@@ -85,7 +88,7 @@ impl PeerMonitor {
         let since = *self.since.get_or_insert(at);
         // Heartbeats are less frequent when disks are slow.
         let threshold = clock::real(UNREACHABLE_AFTER);
-        let mut events = Vec::new();
+
         // Of several incarnations of a name, use the most recently seen, whatever its address. Earlier ones never
         // return.
         let mut last_seen: BTreeMap<&str, (&NodeAddress, Option<Duration>)> = BTreeMap::new();
@@ -94,17 +97,22 @@ impl PeerMonitor {
             .iter()
             .filter(|member| member.raft_id != status.raft_id)
         {
-            let found = (&member.node, member.seen_ago);
-            let known = last_seen.entry(&member.node.name).or_insert(found);
-            if found
-                .1
-                .is_some_and(|ago| known.1.is_none_or(|other| ago < other))
+            let (known_node, known_ago) = last_seen
+                .entry(&member.node.name)
+                .or_insert((&member.node, member.seen_ago));
+            if member
+                .seen_ago
+                .is_some_and(|ago| known_ago.is_none_or(|other| ago < other))
             {
-                *known = found;
+                *known_node = &member.node;
+                *known_ago = member.seen_ago;
             }
         }
+
         self.outages
             .retain(|name, _| last_seen.contains_key(name.as_str()));
+
+        let mut events = Vec::new();
         for (name, (node, ago)) in last_seen {
             // A new leader has had no responses yet.
             let silent = ago.unwrap_or_else(|| at.saturating_duration_since(since));
@@ -212,18 +220,19 @@ impl LeaderMonitor {
             self.last_seen = Some(at);
             return self.logged_at.take().map(|_| Event::Up(silent));
         }
+
         let due = match self.logged_at {
             None => silent > clock::real(UNREACHABLE_AFTER * 2),
             Some(logged_at) => at.saturating_duration_since(logged_at) >= LOG_INTERVAL,
         };
-        due.then(|| {
-            let first = self.logged_at.replace(at).is_none();
-            if first {
-                Event::Down
-            } else {
-                Event::StillDown(silent)
-            }
-        })
+        if !due {
+            return None;
+        }
+
+        match self.logged_at.replace(at) {
+            None => Some(Event::Down),
+            Some(_) => Some(Event::StillDown(silent)),
+        }
     }
 }
 

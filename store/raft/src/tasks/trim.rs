@@ -17,28 +17,32 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 /// Runs until the node stops. A snapshot may be postponed while another node is fetching one.
 pub(crate) async fn run(inner: Arc<Inner>) {
     let trigger = inner.raft.trigger();
-    let (mut requested, mut logged) = (None, None);
+    let mut requested = None;
+    let mut logged = None;
+
     // These calls fail only when Raft has stopped, which is reported elsewhere.
     loop {
         tokio::time::sleep(CHECK_INTERVAL).await;
-        let (status, by_size) = (metrics::current(&inner.raft), inner.log.purgeable());
+        let status = metrics::current(&inner.raft);
+        let by_size = inner.log.purgeable();
         let is_full = inner.log.is_full();
         inner.channels.inner.fetches.set_log_full(is_full);
+
+        // Entries can be purged only up to the last snapshot.
         if status.snapshot < by_size && by_size <= status.applied {
             let _ = trigger.snapshot().await;
         }
+
         let by_count = status
             .snapshot
             .and_then(|index| index.checked_sub(inner.config.keep_entries));
-        if let Some(upto) = next_purge(
-            by_size.min(status.snapshot).max(by_count),
-            requested,
-            status.purged,
-        ) {
+        let wanted = by_size.min(status.snapshot).max(by_count);
+        if let Some(upto) = next_purge(wanted, requested, status.purged) {
             requested = Some(upto);
             let _ = trigger.purge_log(upto).await;
             if is_full && status.role == NodeRole::Leader {
-                drop_slow_followers(&inner, &status, upto, logged.replace(upto) != Some(upto));
+                let should_log = logged.replace(upto) != Some(upto);
+                drop_slow_followers(&inner, &status, upto, should_log);
             }
         }
     }
@@ -56,6 +60,7 @@ fn drop_slow_followers(inner: &Inner, status: &NodeMetrics, upto: u64, should_lo
         .peers
         .too_slow
         .send_replace(slow.clone().map(|member| member.raft_id).collect());
+
     for member in slow.filter(|member| should_log && member.is_reachable()) {
         // Log reference: The Raft log reached its size limit while a follower still needed the oldest entries. The
         // follower receives a snapshot instead. If this recurs, check its disk and network bandwidth.
