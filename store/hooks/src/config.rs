@@ -113,6 +113,7 @@ impl FromStr for Url {
     fn from_str(text: &str) -> Result<Self, String> {
         let invalid =
             |why: &str| format!("{why}; write a URL such as \"https://[2001:db8::1]:8443/leases\"");
+
         let uri = Uri::from_str(text).map_err(|error| invalid(&error.to_string()))?;
         let (Some("http" | "https"), Some(authority)) = (uri.scheme_str(), uri.authority()) else {
             return Err(invalid("must start with https:// or http://"));
@@ -123,6 +124,7 @@ impl FromStr for Url {
                     .to_owned(),
             );
         }
+
         // `Uri` treats an invalid port as absent.
         let has_port = authority.as_str() != authority.host();
         if authority.host().is_empty()

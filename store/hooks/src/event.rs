@@ -75,6 +75,7 @@ impl Event {
     pub(crate) fn payload(&self) -> Value {
         let change = ChangeView::from(&self.change);
         let lease = ClientLease::from(&self.lease);
+
         let mut data = json!(change.holder);
         data["mac"] = json!(lease.mac);
         data["name"] = json!(Some(&self.name).filter(|name| !name.is_empty()));
@@ -84,6 +85,7 @@ impl Event {
         data["valid_lifetime_secs"] = json!(self.valid_lifetime_secs);
         data["frontend"] = json!(change.frontend);
         data["resource"] = json!(lease);
+
         let kind = format!("lease.{}", self.kind.name());
         json!({ "id": self.id, "type": kind, "timestamp": change.at, "data": data })
     }

@@ -31,8 +31,8 @@ impl Call {
     }
 }
 
-/// The calls for the events of one Reply, or for one expiry: one for each lease that is not being requested, and then
-/// one for all.
+/// The calls for the events of one Reply, or for one expiry. Each renewal, release, decline and expiry has its own
+/// call. For a Reply, a call of `leases6_committed` with all its leases follows.
 pub(crate) fn calls(events: &[Event]) -> Vec<Call> {
     let mut events: Vec<(&Event, Value)> = events
         .iter()
@@ -44,6 +44,7 @@ pub(crate) fn calls(events: &[Event]) -> Vec<Call> {
             payload["data"]["iaid"].as_u64(),
         )
     });
+
     let is_renewal = |event: &Event| event.kind == EventType::Renewed && !event.is_requested;
     let message = match events.first().map(|(event, _)| event.kind) {
         Some(EventType::Released) => "RELEASE",
@@ -53,6 +54,7 @@ pub(crate) fn calls(events: &[Event]) -> Vec<Call> {
         _ => "REQUEST",
     };
     let query = query(message, &events);
+
     let mut calls = Vec::new();
     let mut committed = Call {
         point: "leases6_committed",
@@ -73,6 +75,7 @@ pub(crate) fn calls(events: &[Event]) -> Vec<Call> {
         };
         committed.add(&format!("{list}_AT{position}"), lease(event, data, state));
         committed.payloads.push(payload.clone());
+
         let point = match event.kind {
             EventType::Renewed if is_renewal(event) => "lease6_renew",
             EventType::Assigned | EventType::Renewed => continue,
@@ -100,6 +103,7 @@ pub(crate) fn calls(events: &[Event]) -> Vec<Call> {
         }
         calls.push(call);
     }
+
     if !message.is_empty() {
         committed.add(list, json!({ "SIZE": events.len() }));
         committed.add(unused_list, json!({ "SIZE": 0 }));
@@ -118,6 +122,7 @@ fn lease(event: &Event, data: &Value, state: &str) -> Value {
         }
         _ => event.change.at_unix_ms / 1000,
     };
+
     json!({
         "ADDRESS": address,
         "CLTT": last_contact,

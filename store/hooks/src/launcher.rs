@@ -50,13 +50,16 @@ fn exec() -> Result<Infallible, Box<dyn Error>> {
     let (program, variables): (ProgramConfig, Vec<(String, String)>) =
         serde_json::from_str(&std::env::var(INPUT)?)?;
     let path = std::path::absolute(&program.path)?;
+
     let status = sandbox::rules(&program)?.restrict_self()?;
     if status.ruleset == RulesetStatus::NotEnforced || !status.no_new_privs {
         return Err("the kernel did not enforce the sandbox".into());
     }
     drop_privileges().map_err(|error| format!("cannot drop privileges: {error}"))?;
+
     // A program that outlived a crashed node would have no time limit, and could run after the lease's next event.
     nix::sys::prctl::set_pdeathsig(Signal::SIGKILL)?;
+
     let error = Command::new(&path)
         .args(program.args)
         .args(std::env::args_os().skip(1))
@@ -82,9 +85,11 @@ fn drop_privileges() -> nix::Result<()> {
             libc::CLOSE_RANGE_CLOEXEC,
         )
     })?;
+
     if nix::unistd::geteuid().is_root() {
-        // With `no_new_privs`, `exec` does not restore them.
-        let (mut header, sets) = ([CAPABILITY_VERSION_3, 0], [0u32; 6]);
+        // Clear all capabilities. With `no_new_privs`, `exec` does not restore them.
+        let mut header = [CAPABILITY_VERSION_3, 0];
+        let sets = [0u32; 6];
         // SAFETY: the arrays have the layout of the version 3 header and data, and outlive the call.
         Errno::result(unsafe {
             libc::syscall(libc::SYS_capset, header.as_mut_ptr(), sets.as_ptr())

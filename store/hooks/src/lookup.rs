@@ -64,10 +64,12 @@ async fn post(webhook: &Webhook, query: &v1::HostQuery) -> Result<Response, Fail
     let response = webhook
         .query(&format!("lookup-{id:016x}"), payload(query).to_string())
         .await?;
+
     let status = response.status();
     let body = Limited::new(response.into_body(), BODY_LEN_MAX)
         .collect()
         .await;
+
     match (status, body) {
         (StatusCode::OK, Ok(body)) => Ok(Response::Json(body.to_bytes().into())),
         (StatusCode::OK, Err(error)) if error.is::<LengthLimitError>() => Ok(Response::Invalid(
@@ -102,6 +104,7 @@ fn payload(query: &v1::HostQuery) -> Value {
     let text = |bytes: &[u8]| (!bytes.is_empty()).then(|| format_bytes(bytes));
     let address = |bytes: &[u8]| <[u8; 16]>::try_from(bytes).ok().map(Ipv6Addr::from);
     let remote_id = path.remote_id.split_first_chunk();
+
     json!({
         "duid": HEXLOWER.encode(&query.duid),
         "mac": (!query.mac.is_empty()).then(|| colon_hex(&query.mac)),

@@ -26,21 +26,23 @@ const STDERR_WAIT: Duration = Duration::from_millis(100);
 /// Finds the mistakes that would make every run fail.
 pub(crate) fn check(program: &ProgramConfig) -> Result<(), String> {
     sandbox::rules(program)?;
+
     let path = program.path.display();
     if !program.path.is_file() || access(&program.path, AccessFlags::X_OK).is_err() {
         return Err(format!(
             "{path} is not a file that this user can execute; correct the path or run `chmod a+rx` on it"
         ));
     }
+
     let mut start = Vec::new();
     std::fs::File::open(&program.path)
         .and_then(|file| file.take(256).read_to_end(&mut start))
         .map_err(|error| format!("cannot read {path}: {error}"))?;
-    match start
+    let first_line = start
         .split(|byte| *byte == b'\n')
         .next()
-        .unwrap_or_default()
-    {
+        .unwrap_or_default();
+    match first_line {
         [b'#', b'!', .., b'\r'] => Err(format!(
             "{path} has Windows line endings (CRLF); save it with LF"
         )),
@@ -106,6 +108,7 @@ async fn run(
     let (status, stderr) = supervise(command.args(argument), input)
         .await
         .map_err(cannot_start)?;
+
     let mut detail = String::from_utf8_lossy(stderr.trim_ascii()).replace(char::is_control, " ");
     if detail.contains("Permission denied") {
         detail.push_str(" (the sandbox denies paths that are not in the hook's `read` or `write`)");
@@ -119,6 +122,7 @@ async fn run(
         }
         return Ok(());
     }
+
     let kind = match status.code() {
         Some(REJECTED) => FailureKind::Rejected,
         Some(TRY_LATER) => FailureKind::Busy(Duration::ZERO),
@@ -147,6 +151,7 @@ async fn supervise(command: &mut Command, input: &str) -> io::Result<(ExitStatus
         .take()
         .zip(child.stderr.take())
         .ok_or(io::ErrorKind::BrokenPipe)?;
+
     let mut tail = Vec::new();
     let pipes = async {
         // The program does not have to read its input.
@@ -157,6 +162,8 @@ async fn supervise(command: &mut Command, input: &str) -> io::Result<(ExitStatus
         status = child.wait() => status?,
         () = pipes => child.wait().await?,
     };
+
+    // Kill whatever the program left running, and then read the rest of its output.
     drop(group);
     let _ = tokio::time::timeout(STDERR_WAIT, read_tail(&mut stderr, &mut tail)).await;
     Ok((status, tail))

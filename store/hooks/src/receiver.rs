@@ -49,6 +49,7 @@ impl Receiver {
         {
             return within(self.timeout, program::deliver_as_kea(config, events)).await;
         }
+
         for event in events {
             match &self.kind {
                 Kind::Webhook(webhook) => within(self.timeout, webhook.deliver(event)).await?,

@@ -30,11 +30,13 @@ pub(crate) fn rules(program: &ProgramConfig) -> Result<RulesetCreated, String> {
         "programs need Landlock, which is unavailable; use Linux 5.13 or later with `landlock` in \
          /sys/kernel/security/lsm and allow its system calls, or use a webhook"
     })?;
+
     let protected: Vec<_> = program
         .protected
         .iter()
         .filter_map(|path| resolve(path))
         .collect();
+
     let system = |paths: &'static str| {
         paths
             .split(' ')
@@ -47,6 +49,7 @@ pub(crate) fn rules(program: &ProgramConfig) -> Result<RulesetCreated, String> {
     let write = system(SYSTEM_WRITE).chain(program.write.clone());
     let write_access = AccessFs::from_all(NEWEST) & !(AccessFs::MakeBlock | AccessFs::MakeChar);
     let read = read.map(|path| (path, AccessFs::from_read(NEWEST)));
+
     for (path, access) in read.chain(write.map(|path| (path, write_access))) {
         let missing = |error| {
             format!(
@@ -59,6 +62,7 @@ pub(crate) fn rules(program: &ProgramConfig) -> Result<RulesetCreated, String> {
             .custom_flags(nix::libc::O_PATH)
             .open(&path)
             .map_err(missing)?;
+
         // Check what was opened, because an earlier run may have replaced the path with a symbolic link.
         let opened = fs::read_link(format!("/proc/self/fd/{}", file.as_raw_fd()))
             .map_err(|error| format!("programs need /proc, which is unavailable: {error}"))?;
@@ -72,6 +76,7 @@ pub(crate) fn rules(program: &ProgramConfig) -> Result<RulesetCreated, String> {
                 private.display()
             ));
         }
+
         let access = if opened.is_dir() {
             access
         } else {
@@ -98,12 +103,8 @@ fn deny_all() -> Result<RulesetCreated, RulesetError> {
 fn resolve(path: &Path) -> Option<PathBuf> {
     let path = std::path::absolute(path).ok()?;
     path.ancestors().find_map(|base| {
-        Some(
-            base.canonicalize()
-                .ok()?
-                .iter()
-                .chain(path.strip_prefix(base).ok()?)
-                .collect(),
-        )
+        let resolved = base.canonicalize().ok()?;
+        let rest = path.strip_prefix(base).ok()?;
+        Some(resolved.iter().chain(rest).collect())
     })
 }

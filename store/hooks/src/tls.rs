@@ -20,6 +20,7 @@ pub(crate) fn client_config(config: &WebhookConfig) -> Result<ClientConfig, Stri
     let builder = ClientConfig::builder_with_provider(Arc::clone(&provider))
         .with_safe_default_protocol_versions()
         .map_err(|error| error.to_string())?;
+
     let mut roots = RootCertStore::empty();
     let Some(ca) = &config.ca else {
         if !config.url.is_https() {
@@ -32,6 +33,8 @@ pub(crate) fn client_config(config: &WebhookConfig) -> Result<ClientConfig, Stri
             .map_err(|_| missing)?
             .with_no_client_auth());
     };
+
+    // A malformed file leaves the list empty, which is reported when the verifier is built.
     let listed: Vec<_> = CertificateDer::pem_slice_iter(&read(ca)?)
         .collect::<Result<_, _>>()
         .unwrap_or_default();
@@ -75,6 +78,7 @@ impl ServerCertVerifier for Verifier {
                 .chains
                 .verify_server_cert(served, intermediates, name, ocsp, now);
         }
+
         let (_, parsed) = x509_parser::parse_x509_certificate(served)
             .map_err(|_| CertificateError::BadEncoding)?;
         let now = now.as_secs().cast_signed();
@@ -84,6 +88,7 @@ impl ServerCertVerifier for Verifier {
         if now > parsed.validity().not_after.timestamp() {
             return Err(CertificateError::Expired.into());
         }
+
         if !matches!(parsed.subject_alternative_name(), Ok(None)) {
             rustls::client::verify_server_name(&ParsedCertificate::try_from(served)?, name)?;
         }

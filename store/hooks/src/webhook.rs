@@ -47,12 +47,14 @@ impl Webhook {
             .https_or_http()
             .enable_http1()
             .wrap_connector(tcp);
+
         let client = Client::builder(TokioExecutor::new())
             .pool_timer(TokioTimer::new())
             .build(connector.clone());
         let unpooled = Client::builder(TokioExecutor::new())
             .pool_max_idle_per_host(0)
             .build(connector);
+
         Ok(Self {
             url: config.url.clone(),
             secrets: read_secrets(&config.secret_file)?,
@@ -99,17 +101,20 @@ impl Webhook {
             .request(request)
             .await
             .map_err(|error| explain(&error))?;
+
         let status = response.status();
         let header = response
             .headers()
             .get(header::RETRY_AFTER)
             .and_then(|value| value.to_str().ok());
         let delay = header.and_then(|text| retry_after(text, jiff::Timestamp::now()));
+
         let _ = tokio::time::timeout(
             BODY_WAIT,
             Limited::new(response.into_body(), BODY_LEN_MAX).collect(),
         )
         .await;
+
         if status.is_success() {
             Ok(())
         } else {
@@ -169,6 +174,7 @@ pub(crate) fn retry_after(text: &str, now: jiff::Timestamp) -> Option<Duration> 
 
 /// The reason never names the server, although the detail may.
 fn explain(error: &legacy::Error) -> Failure {
+    // Find the root cause.
     let mut cause: &(dyn Error + 'static) = error;
     loop {
         // `io::Error::source` skips the error that it wraps.
@@ -181,6 +187,7 @@ fn explain(error: &legacy::Error) -> Failure {
             (None, None) => break,
         }
     }
+
     let reason = match (
         cause.downcast_ref::<rustls::Error>(),
         cause.downcast_ref::<io::Error>(),
@@ -198,22 +205,9 @@ fn explain(error: &legacy::Error) -> Failure {
 
 /// Reads one secret per line. Errors never quote the file.
 fn read_secrets(file: &Path) -> Result<Vec<Hmac<Sha256>>, String> {
-    let decode = |text: &str| {
-        let bytes = BASE64_NOPAD
-            .decode(
-                text.strip_prefix("whsec_")?
-                    .trim_end_matches('=')
-                    .as_bytes(),
-            )
-            .ok()?;
-        if !(24..=64).contains(&bytes.len()) {
-            return None;
-        }
-        Hmac::new_from_slice(&bytes).ok()
-    };
     let secrets: Option<Vec<_>> = String::from_utf8_lossy(&read(file)?)
         .split_whitespace()
-        .map(decode)
+        .map(decode_secret)
         .collect();
     secrets.filter(|secrets| (1..=SECRETS_MAX).contains(&secrets.len())).ok_or_else(|| {
         format!(
@@ -222,4 +216,13 @@ fn read_secrets(file: &Path) -> Result<Vec<Hmac<Sha256>>, String> {
             file.display()
         )
     })
+}
+
+fn decode_secret(text: &str) -> Option<Hmac<Sha256>> {
+    let base64 = text.strip_prefix("whsec_")?.trim_end_matches('=');
+    let bytes = BASE64_NOPAD.decode(base64.as_bytes()).ok()?;
+    if !(24..=64).contains(&bytes.len()) {
+        return None;
+    }
+    Hmac::new_from_slice(&bytes).ok()
 }

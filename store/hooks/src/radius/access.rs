@@ -67,6 +67,7 @@ impl<'a> Request<'a> {
                 attributes.push((USER_PASSWORD, Vec::new()));
             }
         }
+
         Self {
             config,
             query,
@@ -147,16 +148,19 @@ impl<'a> Request<'a> {
                 _ => {}
             }
         }
+
         user.login = Some(login);
         host.answer.get_or_insert_default().radius = Some(user);
 
         for (kind, name) in self.names_in(attributes) {
+            // An unknown name is an error only if it names the pool of a lease that is not fixed.
             let is_needed = match kind {
                 STATEFUL_IPV6_ADDRESS_POOL => !fixed.iter().any(|prefix| prefix.is_address()),
                 DELEGATED_IPV6_PREFIX_POOL => fixed.iter().all(|prefix| prefix.is_address()),
                 // These also name IPv4 pools and rate limits.
                 _ => false,
             };
+
             if !self.select(network, &name, &mut host) && is_needed {
                 return Err(format!(
                     "`{}` is neither a pool of link `{}` nor a class",

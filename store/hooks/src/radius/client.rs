@@ -23,8 +23,15 @@ pub(crate) struct Client {
     secret: Vec<u8>,
     /// For each server.
     timeout: Duration,
-    /// The position of the server that answered last, and when to try the first one again.
-    current: Mutex<(usize, Instant)>,
+    current: Mutex<Current>,
+}
+
+/// The server with which requests start.
+struct Current {
+    /// The position of the server that answered last.
+    position: usize,
+    /// When to try the first server again.
+    failback_at: Instant,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -48,11 +55,15 @@ impl Client {
                 config.secret_file.display()
             ));
         }
+
         Ok(Self {
             config: config.clone(),
             secret,
             timeout,
-            current: Mutex::new((0, Instant::now())),
+            current: Mutex::new(Current {
+                position: 0,
+                failback_at: Instant::now(),
+            }),
         })
     }
 
@@ -62,7 +73,9 @@ impl Client {
         code: u8,
         attributes: &Attributes,
     ) -> Result<(u8, Attributes), Failure> {
-        let (servers, first) = (&self.config.servers, self.first_server());
+        let servers = &self.config.servers;
+        let first = self.first_server();
+
         let mut problems = Vec::new();
         let mut kind = FailureKind::Unavailable;
         for at in (first..servers.len()).chain(0..first) {
@@ -76,11 +89,13 @@ impl Client {
                     ..failure
                 });
             };
+
             match self.ask(servers[at], &request).await {
                 Ok(response) => {
                     let mut current = self.current.lock().unwrap_or_else(PoisonError::into_inner);
-                    if current.0 != at {
-                        *current = (at, Instant::now() + FAILBACK_INTERVAL);
+                    if current.position != at {
+                        current.position = at;
+                        current.failback_at = Instant::now() + FAILBACK_INTERVAL;
                     }
                     return Ok(response);
                 }
@@ -92,6 +107,7 @@ impl Client {
                 }
             }
         }
+
         problems.sort();
         Err(Failure {
             kind,
@@ -100,14 +116,14 @@ impl Client {
     }
 
     fn first_server(&self) -> usize {
-        let (now, mut current) = (
-            Instant::now(),
-            self.current.lock().unwrap_or_else(PoisonError::into_inner),
-        );
-        if now < current.1 {
-            return current.0;
+        let now = Instant::now();
+        let mut current = self.current.lock().unwrap_or_else(PoisonError::into_inner);
+        if now < current.failback_at {
+            return current.position;
         }
-        current.1 = now + FAILBACK_INTERVAL;
+
+        // Only this request tries the first server. The others stay with the one that works.
+        current.failback_at = now + FAILBACK_INTERVAL;
         0
     }
 

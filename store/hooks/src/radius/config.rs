@@ -82,6 +82,7 @@ impl UserName {
         } else {
             colon_hex(&name).into_bytes()
         };
+
         if name.len() <= VALUE_LEN_MAX {
             name
         } else {
@@ -91,9 +92,8 @@ impl UserName {
 }
 
 fn expression(text: &str) -> Result<ValueExpression, String> {
-    Ok(ValueExpression::parse(text, &[])
-        .map_err(|error| error.to_string())?
-        .0)
+    let parsed = ValueExpression::parse(text, &[]).map_err(|error| error.to_string())?;
+    Ok(parsed.0)
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -245,6 +245,7 @@ impl Attribute {
                     .into(),
             ),
         };
+
         let attribute = Self {
             name: name.to_owned(),
             value,
@@ -276,20 +277,16 @@ impl Attribute {
         if !(1..=self.len_max()).contains(&value.len()) {
             return None;
         }
+
         let Some((vendor, kind)) = self.vendor else {
             return Some(value);
         };
-        Some(
-            [
-                &vendor.to_be_bytes()[..],
-                &[kind, u8::try_from(value.len() + 2).ok()?],
-                &value,
-            ]
-            .concat(),
-        )
+        let len = u8::try_from(value.len() + 2).ok()?;
+        Some([&vendor.to_be_bytes()[..], &[kind, len], &value].concat())
     }
 }
 
+/// Parses `NUMBER` or `26.VENDOR.NUMBER` into the attribute's type and, for the latter, the vendor's two numbers.
 fn parse_number(text: &str) -> Option<(u8, Option<(u32, u8)>)> {
     if let Some((vendor, kind)) = text
         .strip_prefix("26.")
@@ -300,6 +297,8 @@ fn parse_number(text: &str) -> Option<(u8, Option<(u32, u8)>)> {
             Some((vendor.parse().ok()?, kind.parse().ok()?)),
         ));
     }
+
+    // User-Name (1) has its own setting, and the Message-Authenticator is computed.
     let kind: u8 = text.parse().ok()?;
     (kind > 1 && kind != MESSAGE_AUTHENTICATOR).then_some((kind, None))
 }

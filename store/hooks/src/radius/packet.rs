@@ -58,18 +58,23 @@ pub(super) fn encode(
         // Placed first, so that no chosen prefix can precede it (CVE-2024-3596).
         packet.extend([MESSAGE_AUTHENTICATOR, 18]);
     }
+    // These zeros are filled in last: with the Message-Authenticator of an Access-Request, or with the authenticator of
+    // an Accounting-Request.
     packet.extend([0; 16]);
+
     for (kind, value) in attributes {
         let hidden = (*kind == USER_PASSWORD).then(|| hide_password(value, &authenticator, secret));
         let value = hidden.as_ref().unwrap_or(value);
         packet.extend([*kind, u8::try_from(value.len() + 2).ok()?]);
         packet.extend(value);
     }
+
     if packet.len() > PACKET_LEN_MAX {
         return None;
     }
     let len = u16::try_from(packet.len()).ok()?;
     packet[2..4].copy_from_slice(&len.to_be_bytes());
+
     if code == ACCESS_REQUEST {
         let tag = hmac(secret, &[&packet]).finalize().into_bytes();
         packet[HEADER_LEN + 2..][..16].copy_from_slice(&tag);
@@ -87,6 +92,7 @@ pub(super) fn encode(
 fn hide_password(password: &[u8], authenticator: &[u8; 16], secret: &[u8]) -> Vec<u8> {
     let mut hidden = password[..password.len().min(PASSWORD_LEN_MAX)].to_vec();
     hidden.resize(hidden.len().next_multiple_of(16).max(16), 0);
+
     let mut previous = *authenticator;
     for block in hidden.as_chunks_mut::<16>().0 {
         let pad = Md5::new()
@@ -117,6 +123,7 @@ pub(super) fn decode(
     if !is_expected || identifier != request[1] || !(HEADER_LEN..=datagram.len()).contains(&len) {
         return Err(BadResponse::Malformed);
     }
+
     // Bytes beyond the length are padding.
     let (header, body) = datagram[..len].split_at(HEADER_LEN);
     let signed_header = [&header[..4], &request[AUTHENTICATOR]].concat();
@@ -125,6 +132,7 @@ pub(super) fn decode(
         .chain_update(body)
         .chain_update(secret)
         .finalize();
+    // The comparison takes the same time wherever the digests differ.
     let difference = digest
         .iter()
         .zip(&header[AUTHENTICATOR])
@@ -132,14 +140,19 @@ pub(super) fn decode(
     if difference != 0 {
         return Err(BadResponse::NotAuthentic);
     }
-    let (mut attributes, mut rest, mut is_signed) = (Attributes::new(), body, false);
+
+    let mut attributes = Attributes::new();
+    let mut is_signed = false;
+    let mut rest = body;
     while !rest.is_empty() {
         let [kind, len] = *rest.first_chunk().ok_or(BadResponse::Malformed)?;
         let value = rest.get(2..len.into()).ok_or(BadResponse::Malformed)?;
-        let (before, after) = (&body[..body.len() - rest.len() + 2], &rest[len.into()..]);
+        let after = &rest[len.into()..];
         if kind != MESSAGE_AUTHENTICATOR {
             attributes.push((kind, value.to_vec()));
         } else if code != ACCOUNTING_RESPONSE {
+            // The tag covers the whole packet, with its own value replaced by zeros.
+            let before = &body[..body.len() - rest.len() + 2];
             let tag = hmac(secret, &[&signed_header, before, &[0; 16], after]);
             tag.verify_slice(value)
                 .map_err(|_| BadResponse::NotAuthentic)?;
@@ -147,6 +160,7 @@ pub(super) fn decode(
         }
         rest = after;
     }
+
     if requires_message_authenticator && code != ACCOUNTING_RESPONSE && !is_signed {
         return Err(BadResponse::Unsigned);
     }
