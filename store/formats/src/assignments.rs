@@ -23,23 +23,36 @@ pub enum HistoryQuery {
     Client(Duid),
 }
 
-/// Address, length, DUID, kind and IAID.
-type Key = (Vec<u8>, u32, Vec<u8>, i32, u32);
+/// Identifies an assignment. The address comes first, so that the keys of one address are adjacent.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+struct Key {
+    address: Vec<u8>,
+    length_bits: u32,
+    duid: Vec<u8>,
+    kind: i32,
+    iaid: u32,
+}
 
 fn key(holder: &Holder) -> Key {
     let prefix = holder.prefix.clone().unwrap_or_default();
-    (
-        prefix.address,
-        prefix.length_bits,
-        holder.duid.clone(),
-        holder.kind,
-        holder.iaid,
-    )
+    Key {
+        address: prefix.address,
+        length_bits: prefix.length_bits,
+        duid: holder.duid.clone(),
+        kind: holder.kind,
+        iaid: holder.iaid,
+    }
 }
 
 /// The smallest key with the same address.
 fn first_key(key: &Key) -> Key {
-    (key.0.clone(), key.1, Vec::new(), i32::MIN, 0)
+    Key {
+        address: key.address.clone(),
+        length_bits: key.length_bits,
+        duid: Vec::new(),
+        kind: i32::MIN,
+        iaid: 0,
+    }
 }
 
 /// The identifiers of a client's access line. Excludes the relay, because alternating between a link's relays is not
@@ -49,7 +62,7 @@ fn line_ids(holder: &Holder) -> Option<[&[u8]; 3]> {
     Some([&path.interface_id, &path.remote_id, &path.subscriber_id])
 }
 
-/// Port names repeat across relays, so the relay counts here.
+/// Whether both are on the same access line. Port names repeat across relays, so the relay must match too.
 fn is_on_line_of(holding: &Holding, other: &Holder) -> bool {
     let Some(own) = &holding.holder else {
         return false;
@@ -98,8 +111,10 @@ impl Assignments {
         let kind = change.kind();
         let Some(holder) = change.holder else { return };
         let key = key(&holder);
+
         // Fixed leases and registrations do not show whether they come from a backup.
         let maybe_restored = change.is_inherited || holder.pool.is_empty();
+        // The store itself, and not a frontend, made this change to what may be a restored lease.
         let is_stale = change.frontend.is_empty()
             && (kind == ChangeKind::Renewed && maybe_restored
                 || kind == ChangeKind::Expired && change.is_inherited);
@@ -120,11 +135,11 @@ impl Assignments {
         }
 
         if is_fixed && kind == ChangeKind::Ended {
-            // This ends it for all the DUIDs and IAIDs that have had it, but only the last is recorded.
+            // The lease ends for every DUID and IAID that has had it, but the end is recorded only for the last.
             self.end_others(&key, change.at_unix_ms, |_| true);
         } else if is_fixed && starts {
-            // It replaces the pool's lease, whose router may have brought it to this line. Another router on the same line
-            // keeps its lease, which may outlast this one.
+            // A fixed lease replaces the pool's lease of the address, whose router may have moved to this line. Another
+            // router on the same line keeps its lease, which may outlast this one.
             self.end_others(&key, change.at_unix_ms, |old| {
                 is_from_pool(old) && !is_on_line_of(old, &holder)
             });
@@ -139,12 +154,14 @@ impl Assignments {
         if starts {
             self.end_earlier(&key, new.from_unix_ms, is_fixed);
         }
+
         let mut assignment = match self.open.remove(&key) {
             // The history may have a renewal or move that is missing from the backup.
             Some(old) if is_stale => Holding {
                 until_unix_ms: new.until_unix_ms.max(old.until_unix_ms),
                 ..old
             },
+            // The client has moved to another line, which ends one assignment and starts the next.
             Some(old) if old.holder.as_ref().and_then(line_ids) != line_ids(&holder) => {
                 new.from_unix_ms = change.at_unix_ms.min(new.until_unix_ms);
                 self.end(
@@ -179,6 +196,7 @@ impl Assignments {
                 ..new
             },
         };
+
         if !starts && kind != ChangeKind::Renewed {
             self.record_end(key.clone());
         }
@@ -230,8 +248,10 @@ impl Assignments {
         }
     }
 
-    /// The end of a pool lease is recorded, but not every renewal. Without an end, it may thus have outlasted its
-    /// expiry. That does not follow once it has become a fixed lease, which runs out unrecorded.
+    /// The latest time at which an open assignment may have ended.
+    ///
+    /// Not every renewal of a pool lease is recorded, but its end is. If no end has been seen, the lease may have
+    /// outlasted its recorded expiry. That does not apply once it has become a fixed lease, which expires unrecorded.
     fn latest_end(&self, key: &Key, holding: &Holding) -> u64 {
         if is_from_pool(holding) && !self.reserved_keys.contains(key) {
             holding.until_unix_ms.saturating_add(RENEWAL_STEP_MS)
@@ -278,6 +298,7 @@ impl Assignments {
             };
             self.end(assignment, end);
         }
+
         self.keep_oldest();
         (self.ended, self.truncated)
     }

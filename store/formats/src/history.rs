@@ -52,11 +52,10 @@ pub struct ChangeView {
 
 impl From<&v1::Holder> for ClientView {
     fn from(holder: &v1::Holder) -> Self {
-        let (prefix, path) = (
-            holder.prefix.clone().unwrap_or_default(),
-            holder.path.clone().unwrap_or_default(),
-        );
+        let prefix = holder.prefix.clone().unwrap_or_default();
+        let path = holder.path.clone().unwrap_or_default();
         let first = address(&prefix.address).unwrap_or_default();
+
         Self {
             lease: if prefix.length_bits == 128 {
                 first
@@ -133,10 +132,8 @@ impl ClientView {
 /// Formats a wall-clock time as RFC 3339 in UTC. Returns `None` for "never".
 #[must_use]
 pub fn format_timestamp(unix_ms: u64) -> Option<String> {
-    Some(format!(
-        "{:.3}",
-        jiff::Timestamp::from_millisecond(unix_ms.try_into().ok()?).ok()?
-    ))
+    let timestamp = jiff::Timestamp::from_millisecond(unix_ms.try_into().ok()?).ok()?;
+    Some(format!("{timestamp:.3}"))
 }
 
 pub(crate) fn non_empty(text: String) -> Option<String> {

@@ -4,14 +4,13 @@ use crate::wall_clock::WallClock;
 use leasehold_model::network::Network;
 use leasehold_model::relay_path;
 use leasehold_proto::lease::LeaseExtra;
-use leasehold_proto::registration::Registration;
 use leasehold_proto::time::ClusterTime;
-use leasehold_proto::types::{FrontendId, LogIndex, Prefix};
+use leasehold_proto::types::{Duid, FrontendId, LinkId, LogIndex, Prefix};
 use leasehold_proto::v1::{self, ChangeKind};
 use leasehold_store_core::machine::{Change, ChangedRecord};
 
-/// Times are not corrected for less. An event that is retried across an upgrade from 0.3.0 then stays the same, unless
-/// there was a real outage.
+/// A start time is corrected only if it is off by at least this much. An event that is retried across an upgrade from
+/// 0.3.0 then stays the same, unless there was a real outage.
 const CORRECTION_MIN_MS: u64 = 1000;
 
 /// One instant in both cluster time and wall-clock time.
@@ -32,6 +31,16 @@ impl Clocks {
                 .saturating_sub(self.time.as_millis()),
         }
     }
+}
+
+/// What leases and registrations have in common.
+struct Subject<'a> {
+    prefix: Prefix,
+    duid: &'a Duid,
+    link: LinkId,
+    extra: Option<&'a LeaseExtra>,
+    since: ClusterTime,
+    until: ClusterTime,
 }
 
 /// The record of a change made at `now`. Its `index` and `place` are left as 0.
@@ -56,47 +65,50 @@ pub fn fill(
     record: &mut v1::Change,
 ) {
     let holder = record.holder.get_or_insert_default();
-    let (prefix, duid, link, extra, since, until) = match &change.record {
+    let Subject {
+        prefix,
+        duid,
+        link,
+        extra,
+        since,
+        until,
+    } = match &change.record {
         ChangedRecord::Lease(lease, pool) => {
             let binding = &lease.binding;
-            (holder.kind, holder.iaid) = (v1::IaKind::from(binding.kind).into(), binding.iaid.0);
+            holder.kind = v1::IaKind::from(binding.kind).into();
+            holder.iaid = binding.iaid.0;
             holder.client_interface = LeaseExtra::interface(lease.extra.as_ref());
             pool.as_ref()
                 .map_or("", |pool| &pool.name)
                 .clone_into(&mut holder.pool);
-            // The client receives a lease before the store records it.
-            let since = lease.state_since.min(lease.client_last_contact);
-            (
-                lease.prefix,
-                &binding.duid,
-                binding.link,
-                &lease.extra,
-                since,
-                lease.valid_until,
-            )
+
+            Subject {
+                prefix: lease.prefix,
+                duid: &binding.duid,
+                link: binding.link,
+                extra: lease.extra.as_ref(),
+                // The client receives a lease before the store records it.
+                since: lease.state_since.min(lease.client_last_contact),
+                until: lease.valid_until,
+            }
         }
         ChangedRecord::Registration(registration) => {
-            let Registration {
-                address,
-                duid,
-                link,
-                extra,
-                since,
-                valid_until,
-                ..
-            } = &**registration;
-            (holder.kind, holder.iaid, holder.client_interface) = (0, 0, 0);
+            holder.kind = 0;
+            holder.iaid = 0;
+            holder.client_interface = 0;
             holder.pool.clear();
-            (
-                Prefix::address(*address),
-                duid,
-                *link,
-                extra,
-                *since,
-                *valid_until,
-            )
+
+            Subject {
+                prefix: Prefix::address(registration.address),
+                duid: &registration.duid,
+                link: registration.link,
+                extra: registration.extra.as_ref(),
+                since: registration.since,
+                until: registration.valid_until,
+            }
         }
     };
+
     let wire_prefix = holder.prefix.get_or_insert_default();
     prefix.bits().to_be_bytes()[..].clone_into(&mut wire_prefix.address);
     wire_prefix.length_bits = prefix.len_bits().into();
@@ -105,14 +117,11 @@ pub fn fill(
         .and_then(|network| network.link(link))
         .map_or("", |link| &link.name)
         .clone_into(&mut holder.link);
-    match extra.as_ref().and_then(LeaseExtra::relay) {
+    match extra.and_then(LeaseExtra::relay) {
         Some(relay) => relay_path::parse_into(relay, &mut holder.path),
         None => holder.path = None,
     }
-    let is_ongoing = matches!(
-        change.kind,
-        ChangeKind::Leased | ChangeKind::Registered | ChangeKind::Renewed
-    );
+
     record.at_unix_ms = now.unix_ms;
     record.kind = change.kind.into();
     record.since_unix_ms = now.unix_ms_at(since);
@@ -123,11 +132,18 @@ pub fn fill(
         // An outage must not move the start of an earlier assignment.
         record.since_unix_ms = unix_ms.min(now.unix_ms);
     }
-    record.until_unix_ms = now.unix_ms_at(if is_ongoing {
+
+    let is_ongoing = matches!(
+        change.kind,
+        ChangeKind::Leased | ChangeKind::Registered | ChangeKind::Renewed
+    );
+    let end = if is_ongoing {
         until
     } else {
         until.min(now.time)
-    });
+    };
+    record.until_unix_ms = now.unix_ms_at(end);
+
     change
         .frontend
         .as_ref()

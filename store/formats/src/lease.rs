@@ -91,6 +91,7 @@ impl From<&v1::LeaseInfo> for ClientLease {
                 .and_then(|extra| relay_path::parse(extra.relay()?)),
             client_interface: 0,
         };
+
         let clock = WallClock::of_response(&info.clock, info.cluster_time_ms, info.unix_ms);
         let finite = |secs| (secs != u32::MAX).then_some(secs);
         let in_quarantine = info.quarantine_until_ms > 0;
@@ -165,6 +166,7 @@ impl ClientLease {
             ChangeKind::Declined => ("abandoned", change.at_unix_ms),
             _ => ("released", change.at_unix_ms),
         };
+
         let lease = Self::recorded(change.holder.as_ref()?, state, since, change.until_unix_ms)?;
         Some(Self {
             frontend: non_empty(change.frontend.clone()),
@@ -205,12 +207,6 @@ impl ClientLease {
 /// A client's MAC address with colons, if it is known.
 #[must_use]
 pub fn mac_text(identifiers: &Identifiers) -> Option<String> {
-    Some(
-        identifiers
-            .mac()?
-            .chunks(1)
-            .map(hex)
-            .collect::<Vec<_>>()
-            .join(":"),
-    )
+    let octets: Vec<_> = identifiers.mac()?.chunks(1).map(hex).collect();
+    Some(octets.join(":"))
 }

@@ -15,6 +15,7 @@ impl FromIterator<ClockReading> for WallClock {
     fn from_iter<I: IntoIterator<Item = ClockReading>>(all: I) -> Self {
         let mut readings: Vec<ClockReading> = Vec::new();
         for reading in all {
+            // A reading replaces those with a later cluster time, so that the list stays sorted.
             while readings
                 .pop_if(|last| last.cluster_time_ms > reading.cluster_time_ms)
                 .is_some()
@@ -32,19 +33,18 @@ impl WallClock {
         if !readings.is_empty() {
             return Self(readings.into());
         }
+
         if unix_ms == 0 {
             unix_ms = jiff::Timestamp::now()
                 .as_millisecond()
                 .try_into()
                 .unwrap_or(0);
         }
-        Self(
-            [ClockReading {
-                cluster_time_ms,
-                unix_ms,
-            }]
-            .into(),
-        )
+        let reading = ClockReading {
+            cluster_time_ms,
+            unix_ms,
+        };
+        Self([reading].into())
     }
 
     #[must_use]
@@ -70,6 +70,7 @@ impl WallClock {
         self.position(from_ms) < self.position(until_ms)
     }
 
+    /// The position of the last reading before this time, or else of the first.
     fn position(&self, at_ms: u64) -> usize {
         self.0
             .partition_point(|reading| reading.cluster_time_ms < at_ms)
@@ -94,11 +95,8 @@ impl WallClock {
 }
 
 pub(crate) fn whole_seconds(unix_ms: u64) -> Option<String> {
-    Some(
-        jiff::Timestamp::from_second(i64::try_from(unix_ms / 1000).ok()?)
-            .ok()?
-            .to_string(),
-    )
+    let secs = i64::try_from(unix_ms / 1000).ok()?;
+    Some(jiff::Timestamp::from_second(secs).ok()?.to_string())
 }
 
 #[cfg(test)]

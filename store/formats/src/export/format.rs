@@ -65,6 +65,7 @@ impl Encoder {
             sum: crc32fast::Hasher::new(),
             has_history,
         };
+
         let format = if has_history {
             FORMAT_HISTORY
         } else {
@@ -167,6 +168,7 @@ impl<R: Read> Decoder<R> {
                  store-export`",
             ));
         }
+
         match u32::from_be_bytes(decoder.array()?) {
             FORMAT_STATE => Ok(decoder),
             FORMAT_HISTORY => Ok(Self {
@@ -185,6 +187,7 @@ impl<R: Read> Decoder<R> {
         mut each_row: impl FnMut(v1::OldRow),
     ) -> io::Result<v1::ExportHeader> {
         let header = decode(&self.message()?)?;
+        // Without history, the rows continue until only the checksum is left.
         while self.has(SUM_LEN + 1)? {
             let row = self.message()?;
             if row.is_empty() && self.has_history {
@@ -201,14 +204,17 @@ impl<R: Read> Decoder<R> {
         }
         let page = self.message()?;
         self.verify()?;
+
         self.has_history = !page.is_empty();
         self.has_history.then(|| decode(&page)).transpose()
     }
 
     fn verify(&mut self) -> io::Result<()> {
+        // Reading the stored checksum adds it to the running one, which must not cover it.
         let sum = self.sum.clone();
         let stored = u32::from_be_bytes(self.array()?);
         self.sum = sum.clone();
+
         if sum.finalize() == stored {
             Ok(())
         } else {
@@ -216,6 +222,7 @@ impl<R: Read> Decoder<R> {
         }
     }
 
+    /// Reads a message that is preceded by its length as a varint.
     fn message(&mut self) -> io::Result<Vec<u8>> {
         let mut len = 0;
         for shift in (0..MESSAGE_BYTES_MAX.ilog2()).step_by(7) {

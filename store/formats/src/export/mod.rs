@@ -141,9 +141,11 @@ pub fn check(file: &Path) -> Result<ExportReport, ExportError> {
 }
 
 fn verify(file: &Path) -> Result<(v1::ExportHeader, ExportReport), ExportError> {
-    let (mut machine, mut loaded) = (Machine::default(), Ok(()));
-    // Damage must be reported as such, and must not reach the machine.
+    // The checksums are verified first. Damage must be reported as such, and must not reach the machine.
     let mut reader = Reader::open(file, drop)?;
+
+    let mut machine = Machine::default();
+    let mut loaded = Ok(());
     Reader::open(file, |row| {
         if loaded.is_ok() {
             loaded = machine.load(&row.key, &row.value);
@@ -151,6 +153,7 @@ fn verify(file: &Path) -> Result<(v1::ExportHeader, ExportReport), ExportError> 
     })?;
     loaded?;
     machine.finish_loading();
+
     let mut report = ExportReport::of(reader.header.clone(), &machine);
     if reader.has_history() {
         let history = report.history.insert(HistoryReport::default());
@@ -225,6 +228,7 @@ impl Draft {
             }
             metadata => metadata.is_ok(),
         };
+
         if is_other {
             let detail =
                 "the file exists and is not a readable backup: choose another name".to_owned();
@@ -238,22 +242,7 @@ impl Draft {
 
     fn create(target: &Path) -> Result<Self, ExportError> {
         let path = target.with_added_extension("part");
-        let open = || {
-            let mut options = OpenOptions::new();
-            let file = options
-                .write(true)
-                .create(true)
-                .custom_flags(libc::O_NOFOLLOW)
-                .mode(0o600)
-                .open(&path)?;
-            file.try_lock()
-                .map_err(|_| io::Error::other("another command is writing this file"))?;
-            // A file left by an interrupted export may be readable by others.
-            file.set_permissions(Permissions::from_mode(0o600))?;
-            file.set_len(0)?;
-            Ok(file)
-        };
-        let file = open().map_err(|source| ExportError::File {
+        let file = open_exclusively(&path).map_err(|source| ExportError::File {
             path: target.to_owned(),
             source,
         })?;
@@ -282,6 +271,7 @@ impl Draft {
                 detail,
             });
         }
+
         refuse_older(&header, &self.target)?;
         self.persist().map(|()| report)
     }
@@ -305,6 +295,7 @@ impl Draft {
             .parent()
             .filter(|p| !p.as_os_str().is_empty())
             .unwrap_or(Path::new("."));
+
         let renamed = self
             .file
             .sync_all()
@@ -320,6 +311,26 @@ impl Draft {
             source,
         }
     }
+}
+
+/// Opens an empty file that only its owner can read, and locks it.
+fn open_exclusively(path: &Path) -> io::Result<File> {
+    let file = OpenOptions::new()
+        .write(true)
+        .create(true)
+        .custom_flags(libc::O_NOFOLLOW)
+        .mode(0o600)
+        .truncate(false)
+        .open(path)?;
+
+    // The file is emptied only under the lock, so that another command's draft stays intact.
+    file.try_lock()
+        .map_err(|_| io::Error::other("another command is writing this file"))?;
+
+    // A file left by an interrupted export may be readable by others.
+    file.set_permissions(Permissions::from_mode(0o600))?;
+    file.set_len(0)?;
+    Ok(file)
 }
 
 impl Drop for Draft {
