@@ -160,10 +160,8 @@ impl TryFrom<&v1::AddressSpan> for (u128, u128) {
     type Error = ConvertError;
 
     fn try_from(raw: &v1::AddressSpan) -> Result<Self, ConvertError> {
-        let (first, last) = (
-            address(&raw.first, "span.first")?,
-            address(&raw.last, "span.last")?,
-        );
+        let first = address(&raw.first, "span.first")?;
+        let last = address(&raw.last, "span.last")?;
         Ok((first.min(last), first.max(last)))
     }
 }

@@ -11,6 +11,7 @@ pub fn event_label(what: &str) -> String {
     if let Some(version) = what.strip_suffix(" is in force") {
         return format!("{version} applied");
     }
+
     String::from(match what {
         ELECTED => "elected leader",
         "votes" => "became a voter",

@@ -38,9 +38,10 @@ impl Timing {
         if duration == Duration::MAX {
             return Duration::MAX;
         }
-        if is_off(Mechanism::Margin) {
+        if !has_margin() {
             return Duration::ZERO;
         }
+
         let fixed =
             Duration::from_millis(u64::from(self.packet_delay_ms) + u64::from(self.send_ms));
         fixed.saturating_add(self.drift(duration))
@@ -70,6 +71,11 @@ impl Timing {
     }
 }
 
+/// R4: always true, except in the tests that show why the margin is needed.
+fn has_margin() -> bool {
+    !is_off(Mechanism::Margin)
+}
+
 /// T1 and T2 as thousandths of the preferred lifetime (SV-208).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Timers {
@@ -95,17 +101,10 @@ impl Timers {
     /// Converts configured values, where 0 selects the default.
     #[must_use]
     pub fn from_permille(t1_permille: u32, t2_permille: u32) -> Self {
-        let or = |value: u32, default: u16| {
-            if value == 0 {
-                default
-            } else {
-                u16::try_from(value).unwrap_or(1000)
-            }
-        };
         let standard = Self::default();
         Self {
-            t1_permille: or(t1_permille, standard.t1_permille),
-            t2_permille: or(t2_permille, standard.t2_permille),
+            t1_permille: permille_or(t1_permille, standard.t1_permille),
+            t2_permille: permille_or(t2_permille, standard.t2_permille),
         }
     }
 
@@ -116,11 +115,20 @@ impl Timers {
         if valid >= desired {
             return self;
         }
+
         let standard = Self::default();
         Self {
             t1_permille: self.t1_permille.min(standard.t1_permille),
             t2_permille: self.t2_permille.min(standard.t2_permille),
         }
+    }
+}
+
+fn permille_or(configured: u32, default: u16) -> u16 {
+    if configured == 0 {
+        default
+    } else {
+        u16::try_from(configured).unwrap_or(1000)
     }
 }
 
@@ -178,20 +186,22 @@ pub fn promise(
         None => Duration::MAX,
     };
     let bound = acknowledged.saturating_add(lead);
-    let unbounded = is_off(Mechanism::Lead) && desired.mclt > Lifetime::ZERO;
-    let valid = if unbounded || bound >= desired.valid.as_duration() {
-        desired.valid
-    } else {
+
+    let valid = if shortens_lifetime(bound, desired) {
         Lifetime::from_duration_floor(bound)
+    } else {
+        desired.valid
     };
     let preferred = desired.preferred.min(valid);
     let timers = desired.timers.for_lifetime(valid, desired.valid);
-    let t1 = t1_t2(preferred, timers).0;
+    let (t1, _) = t1_t2(preferred, timers);
+
     let ack_until = if desired.valid == Lifetime::INFINITE {
         ClusterTime::NEVER
     } else {
         now_at_most.after_lifetime(t1) + desired.valid.as_duration()
     };
+
     Promise {
         preferred,
         valid,
@@ -201,12 +211,19 @@ pub fn promise(
     }
 }
 
+/// R3: whether `bound`, the longest lifetime that may be promised, is less than the desired one.
+fn shortens_lifetime(bound: Duration, desired: DesiredLifetimes) -> bool {
+    let is_unbounded = is_off(Mechanism::Lead) && desired.mclt > Lifetime::ZERO;
+    !is_unbounded && bound < desired.valid.as_duration()
+}
+
 /// T1 and T2 for a preferred lifetime (SV-208). A Reply with several leases uses the minimum of each.
 #[must_use]
 pub fn t1_t2(preferred: Lifetime, timers: Timers) -> (Lifetime, Lifetime) {
     let Some(secs) = preferred.finite_secs() else {
         return (Lifetime::INFINITE, Lifetime::INFINITE);
     };
+
     let part = |permille: u16| {
         // Multiply first, or tiny lifetimes would round to zero. The product fits in a u64.
         let part = u64::from(secs) * u64::from(permille) / 1000;
@@ -236,6 +253,7 @@ pub fn full_expiry(
     if promised == ClusterTime::NEVER {
         return ClusterTime::NEVER;
     }
+
     let promised = promised + mclt;
     promised + timing.margin(promised.saturating_since(extended_at))
 }

@@ -34,8 +34,7 @@ impl ProcessInfo {
                 ..Self::default()
             };
         };
-        let truncate =
-            |text: &str, max| text.chars().filter(|c| !c.is_control()).take(max).collect();
+
         Self {
             missing_integrations: reported.missing_integrations,
             version: truncate(&reported.version, VERSION_CHARS_MAX),
@@ -74,6 +73,11 @@ impl ProcessInfo {
                 .collect(),
         }
     }
+}
+
+/// Keeps the first `max` characters that are not control characters.
+fn truncate(text: &str, max: usize) -> String {
+    text.chars().filter(|c| !c.is_control()).take(max).collect()
 }
 
 /// A version's numeric components, for ordering releases.

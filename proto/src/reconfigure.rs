@@ -92,13 +92,10 @@ const INCARNATION_MAX: u64 = (1 << 48) - 1;
 /// higher incarnation.
 #[must_use]
 pub fn replay_for_command(incarnation: u16, number: u64, at: ClusterTime) -> u64 {
-    replay(
-        incarnation,
-        number
-            .saturating_mul(COMMAND_STEP_MS)
-            .saturating_sub(COMMAND_STEP_MS / 2),
-        at,
-    )
+    let offset = number
+        .saturating_mul(COMMAND_STEP_MS)
+        .saturating_sub(COMMAND_STEP_MS / 2);
+    replay(incarnation, offset, at)
 }
 
 /// The replay value of a Reply that carries a key. `at` is the frontend's estimate of cluster time. Clients compare

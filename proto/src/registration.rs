@@ -5,7 +5,7 @@
 
 use crate::convert::{ConvertError, address};
 use crate::lease::LeaseExtra;
-use crate::lease::wire::{extra_from_wire, extra_to_wire};
+use crate::lease::wire::{extra_from_wire, relay_to_wire};
 use crate::time::ClusterTime;
 use crate::types::{Duid, Epoch, LinkId, LogIndex};
 use crate::v1;
@@ -58,7 +58,7 @@ impl From<&RegistrationUpdate> for v1::Registration {
             link: update.link.0,
             duid: update.duid.as_bytes().to_vec(),
             valid_until_ms: update.valid_until.as_millis(),
-            relay: extra_to_wire(update.extra.as_ref()).0,
+            relay: relay_to_wire(update.extra.as_ref()),
             ..Self::default()
         }
     }
@@ -88,7 +88,7 @@ impl From<&Registration> for v1::Registration {
             since_ms: registration.since.as_millis(),
             epoch: registration.epoch.0,
             version: registration.version.0,
-            relay: extra_to_wire(registration.extra.as_ref()).0,
+            relay: relay_to_wire(registration.extra.as_ref()),
         }
     }
 }

@@ -100,6 +100,7 @@ impl<T> ShardedTable<T> {
             }
             Entry::Vacant(slot) => (None, slot),
         };
+
         if let Some(new) = change(old) {
             slot.insert(new);
             self.len += 1;

@@ -74,7 +74,8 @@ impl<T: Keyed> SortedTable<T> {
     where
         T::Key: Borrow<Q>,
     {
-        let (mut first_leaf, mut skipped) = (Bound::Unbounded, 0);
+        let mut first_leaf = Bound::Unbounded;
+        let mut skipped = 0;
         if let Bound::Included(key) | Bound::Excluded(key) = start
             && let Some((first, leaf)) = self.leaves.range::<Q, _>(up_to(key)).next_back()
         {
@@ -84,6 +85,7 @@ impl<T: Keyed> SortedTable<T> {
                 (Ok(at) | Err(at), _) => at,
             };
         }
+
         self.leaves
             .range::<T::Key, _>((first_leaf, Bound::Unbounded))
             .flat_map(|(_, leaf)| leaf)
@@ -105,6 +107,7 @@ impl<T: Keyed> SortedTable<T> {
             self.add_leaf(upper);
             return None;
         };
+
         match search(leaf, record.key()) {
             Ok(at) => Some(std::mem::replace(&mut leaf[at], record)),
             Err(at) => {
@@ -124,9 +127,12 @@ impl<T: Keyed> SortedTable<T> {
         let at = search(leaf, key).ok()?;
         let record = leaf.remove(at);
         self.len -= 1;
+
         if leaf.capacity() > leaf.len() + GROWTH {
             leaf.shrink_to_fit();
         }
+
+        // The removed key was also the leaf's key, so the leaf needs a new one.
         if at == 0
             && let Some(leaf) = self.leaves.remove(key)
         {
@@ -144,6 +150,7 @@ impl<T: Keyed> SortedTable<T> {
         {
             return self.insert(record);
         }
+
         self.len += 1;
         match self.leaves.values_mut().next_back() {
             Some(leaf) if leaf.len() < LEAF_LEN_MAX => leaf.push(record),
@@ -172,6 +179,7 @@ fn insert_at<T>(leaf: &mut Vec<T>, at: usize, record: T) -> Vec<T> {
     if leaf.len() <= LEAF_LEN_MAX {
         return Vec::new();
     }
+
     let upper = leaf.split_off(LEAF_LEN_MAX / 2);
     // Shrinking in place may keep the whole allocation.
     let mut lower = Vec::with_capacity(leaf.len());

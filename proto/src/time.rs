@@ -141,6 +141,7 @@ impl Lifetime {
         if duration == Duration::MAX {
             return Self::INFINITE;
         }
+
         Self(
             u32::try_from(duration.as_secs())
                 .unwrap_or(u32::MAX)
@@ -189,13 +190,17 @@ pub fn format_millis(ms: u64) -> String {
     let Some(at) = UNITS.iter().position(|(_, factor)| ms >= *factor) else {
         return format!("{ms}ms");
     };
+
     let (unit, factor) = UNITS[at];
-    let rest = UNITS
-        .get(at + 1)
-        .map(|(unit, smaller)| (unit, ms % factor / smaller))
-        .filter(|(_, n)| *n > 0);
     let head = format!("{}{unit}", ms / factor);
-    rest.map_or_else(|| head.clone(), |(unit, n)| format!("{head} {n}{unit}"))
+    let Some((smaller_unit, smaller_factor)) = UNITS.get(at + 1) else {
+        return head;
+    };
+
+    match ms % factor / smaller_factor {
+        0 => head,
+        rest => format!("{head} {rest}{smaller_unit}"),
+    }
 }
 
 #[cfg(test)]

@@ -49,6 +49,7 @@ impl Warning {
             .iter()
             .find(|(phrase, _)| text.contains(phrase));
         let code = known.map_or(WarningCode::Unspecified, |(_, code)| *code);
+
         let pool = text
             .strip_prefix("pool ")
             .and_then(|rest| rest.split_once(" is full"));

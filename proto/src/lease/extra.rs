@@ -58,7 +58,8 @@ impl<'a> Fields<'a> {
     /// Returns the values of the [`LEADING`] parts, which are empty if absent, and the bytes after them.
     #[inline]
     fn split_leading(self) -> ([&'a [u8]; 3], &'a [u8]) {
-        let (mut values, mut rest) = ([&[][..]; 3], self.0.get(1..).unwrap_or_default());
+        let mut values = [&[][..]; 3];
+        let mut rest = self.0.get(1..).unwrap_or_default();
         for (value, flag) in values.iter_mut().zip(LEADING) {
             if self.has(flag)
                 && let Some((len, after)) = rest.split_first()
@@ -100,13 +101,16 @@ impl<'a> Fields<'a> {
         if !self.has(HAS_RELAY) {
             return None;
         }
+
         let (_, mut rest) = self.split_at_name()?;
         let address = |bytes: &[u8]| <[u8; 16]>::try_from(bytes).ok().map(Ipv6Addr::from);
+
         let mut relay_source = None;
         if self.has(HAS_SOURCE) {
             let (source, port) = rest.split_off(..18)?.split_last_chunk()?;
             relay_source = Some((address(source)?, u16::from_be_bytes(*port)));
         }
+
         let peer = if self.has(HAS_PEER) {
             rest.split_off(..16)
         } else {
@@ -141,6 +145,7 @@ impl LeaseExtra {
             bytes[0] |= flag;
             bytes.extend_from_slice(part);
         };
+
         if let Some(name) = name {
             add(HAS_NAME, &name.encode_length_delimited_to_vec());
         }
@@ -155,6 +160,7 @@ impl LeaseExtra {
             }
             add(HAS_RELAY, relay.relay_chain);
         }
+
         Self(ThinArc::from_header_and_slice((), &bytes))
     }
 
@@ -243,7 +249,10 @@ impl LeaseExtra {
                 *old = value;
             }
         }
-        Some(Self::join(values, fields)).filter(|extra| extra.fields().has(u8::MAX))
+
+        let joined = Self::join(values, fields);
+        let has_any_field = joined.fields().has(u8::MAX);
+        has_any_field.then_some(joined)
     }
 
     /// Combines leading values with the other parts of `fields`. Omits values that are too long for their length byte.
@@ -257,6 +266,7 @@ impl LeaseExtra {
                 bytes.extend_from_slice(value);
             }
         }
+
         bytes.extend_from_slice(fields.split_leading().1);
         Self::from_bytes(&bytes)
     }
@@ -316,7 +326,7 @@ impl LeaseExtra {
     /// not have.
     #[must_use]
     pub fn without_key(&self) -> Self {
-        // Released formats drop the client's interface here.
+        // The client's interface is dropped too, because log entries of released formats must keep their effect.
         let ([_, first_binding, server_interface], _) = self.fields().split_leading();
         let keyless = Self::new(self.relay(), false, self.name().as_ref());
         Self::join([&[], first_binding, server_interface], keyless.fields())

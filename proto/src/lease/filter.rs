@@ -9,6 +9,7 @@ impl v1::ListLeasesRequest {
         let Some(lease) = &info.lease else {
             return false;
         };
+
         let kind = lease.binding.as_ref().map(v1::BindingKey::kind);
         (self.kind() == v1::IaKind::Unspecified || kind == Some(self.kind()))
             && !(self.ended && lease.state() == v1::LeaseState::Active)

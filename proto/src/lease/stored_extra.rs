@@ -39,20 +39,24 @@ impl Patch {
         {
             let kept = u8::try_from(kept).unwrap_or(u8::MAX);
             let start = at + usize::from(kept);
+
             // Two equal bytes cost no more than starting another run.
             let differs_soon =
                 |from: usize| (from..new.len().min(from + 3)).any(|at| old[at] != new[at]);
             let len = (0..u8::MAX)
                 .find(|len| !differs_soon(start + usize::from(*len)))
                 .unwrap_or(u8::MAX);
+
             at = start + usize::from(len);
             runs.push(kept);
             runs.push(len);
             runs.extend_from_slice(&new[start..at]);
         }
+
         if runs.len() > INLINE_LEN {
             return (runs.len() <= new.len() / 2).then(|| Self::Heap(runs[..].into()));
         }
+
         let mut inline = [0; INLINE_LEN];
         inline[..runs.len()].copy_from_slice(&runs);
         Some(Self::Inline(inline))
@@ -63,6 +67,7 @@ impl Patch {
             Self::Inline(runs) => runs,
             Self::Heap(runs) => runs,
         };
+
         let mut at = 0;
         while let [kept, len, rest @ ..] = runs
             && (*kept, *len) != (0, 0)
@@ -194,6 +199,7 @@ impl ExtraPacker {
             len: bytes.len(),
             flags: bytes[0],
         };
+
         if let Some(reference) = self.references.get(&shape)
             && let Some(patch) = Patch::between(reference.as_bytes(), bytes)
         {
@@ -202,6 +208,7 @@ impl ExtraPacker {
                 patch,
             };
         }
+
         if bytes.len() <= REFERENCE_LEN_MAX {
             if self.references.len() == REFERENCES_MAX {
                 self.references.clear();

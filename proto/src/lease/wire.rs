@@ -20,6 +20,7 @@ pub(crate) fn extra_from_wire(
     if relay.is_none() && !reconfigure && name.is_none() {
         return Ok(None);
     }
+
     Ok(Some(LeaseExtra::new(
         relay.map(RelayData::try_from).transpose()?,
         reconfigure,
@@ -67,16 +68,15 @@ pub(super) fn with_later_fields(
     server_interface: &str,
 ) -> Option<LeaseExtra> {
     let extra = LeaseExtra::with_interface(extra, client_interface);
-    LeaseExtra::with_server_interface(
-        LeaseExtra::with_first_binding(extra, first_binding),
-        server_interface,
-    )
+    let extra = LeaseExtra::with_first_binding(extra, first_binding);
+    LeaseExtra::with_server_interface(extra, server_interface)
 }
 
 fn relay_source(raw: &v1::RelayData) -> Result<Option<(Ipv6Addr, u16)>, ConvertError> {
     if raw.source_address.is_empty() {
         return Ok(None);
     }
+
     let port = u16::try_from(raw.source_port)
         .map_err(|_| ConvertError::Unknown("source_port", i64::from(raw.source_port)))?;
     Ok(Some((
@@ -85,28 +85,19 @@ fn relay_source(raw: &v1::RelayData) -> Result<Option<(Ipv6Addr, u16)>, ConvertE
     )))
 }
 
-pub(crate) fn extra_to_wire(
-    extra: Option<&LeaseExtra>,
-) -> (Option<v1::RelayData>, bool, Option<v1::NameState>) {
-    let Some(extra) = extra else {
-        return (None, false, None);
-    };
-    (
-        extra.relay().map(Into::into),
-        extra.reconfigure(),
-        extra.name(),
-    )
+pub(crate) fn relay_to_wire(extra: Option<&LeaseExtra>) -> Option<v1::RelayData> {
+    extra?.relay().map(Into::into)
 }
 
 impl From<&Lease> for v1::Lease {
     fn from(lease: &Lease) -> Self {
-        let (relay, reconfigure, name) = extra_to_wire(lease.extra.as_ref());
+        let extra = lease.extra.as_ref();
         Self {
             prefix: Some(lease.prefix.into()),
             pool: lease.pool.0,
-            client_interface: LeaseExtra::interface(lease.extra.as_ref()),
-            first_binding_id: LeaseExtra::first_binding(lease.extra.as_ref()),
-            server_interface: LeaseExtra::server_interface(lease.extra.as_ref()).to_owned(),
+            client_interface: LeaseExtra::interface(extra),
+            first_binding_id: LeaseExtra::first_binding(extra),
+            server_interface: LeaseExtra::server_interface(extra).to_owned(),
             binding: Some((&lease.binding).into()),
             state: v1::LeaseState::from(lease.state).into(),
             state_since_ms: lease.state_since.as_millis(),
@@ -120,9 +111,9 @@ impl From<&Lease> for v1::Lease {
             others_version: lease.others_version.0,
             born: lease.created.0,
             confirmation: v1::Confirmation::from(lease.confirmation).into(),
-            relay,
-            reconfigure,
-            name,
+            relay: relay_to_wire(extra),
+            reconfigure: extra.is_some_and(LeaseExtra::reconfigure),
+            name: extra.and_then(LeaseExtra::name),
         }
     }
 }
@@ -159,14 +150,14 @@ impl TryFrom<&v1::Lease> for Lease {
 
 impl From<&LeaseUpdate> for v1::LeaseUpdate {
     fn from(update: &LeaseUpdate) -> Self {
-        let (relay, reconfigure, name) = extra_to_wire(update.extra.as_ref());
+        let extra = update.extra.as_ref();
         Self {
             kind: v1::UpdateKind::from(update.kind).into(),
             prefix: Some(update.prefix.into()),
             pool: update.pool.0,
-            client_interface: LeaseExtra::interface(update.extra.as_ref()),
-            first_binding_id: LeaseExtra::first_binding(update.extra.as_ref()),
-            server_interface: LeaseExtra::server_interface(update.extra.as_ref()).to_owned(),
+            client_interface: LeaseExtra::interface(extra),
+            first_binding_id: LeaseExtra::first_binding(extra),
+            server_interface: LeaseExtra::server_interface(extra).to_owned(),
             binding: Some((&update.binding).into()),
             valid_until_ms: update.valid_until.as_millis(),
             preferred_lifetime_secs: update.preferred.to_wire(),
@@ -175,9 +166,9 @@ impl From<&LeaseUpdate> for v1::LeaseUpdate {
             client_last_contact_ms: update.client_last_contact.as_millis(),
             base_version: update.base_version.0,
             requested: update.requested,
-            relay,
-            reconfigure,
-            name,
+            relay: relay_to_wire(extra),
+            reconfigure: extra.is_some_and(LeaseExtra::reconfigure),
+            name: extra.and_then(LeaseExtra::name),
         }
     }
 }

@@ -101,6 +101,7 @@ impl Duid {
             }
             _ => return Some("does not start with a known DUID type (00:01 to 00:04)".to_owned()),
         };
+
         let actual = self.as_bytes().len();
         (actual != expected)
             .then(|| format!("is {actual} bytes long, but this DUID type requires {expected}"))
@@ -188,6 +189,7 @@ pub fn parse_hex(text: &str) -> Option<Vec<u8>> {
         .strip_prefix("0x")
         .or_else(|| text.strip_prefix("0X"))
         .unwrap_or(text);
+
     let groups: Vec<&str> = text.split([':', '-', '.', ' ']).collect();
     // Some tools omit leading zeros, in which case each group is one byte.
     let one_byte_per_group = groups.len() > 1 && groups.iter().all(|group| group.len() <= 2);
@@ -196,10 +198,12 @@ pub fn parse_hex(text: &str) -> Option<Vec<u8>> {
         if group.is_empty() || !group.bytes().all(|digit| digit.is_ascii_hexdigit()) {
             return None;
         }
+
         if one_byte_per_group {
             bytes.push(u8::from_str_radix(group, 16).ok()?);
             continue;
         }
+
         if !group.len().is_multiple_of(2) {
             return None;
         }
@@ -213,10 +217,13 @@ pub fn parse_hex(text: &str) -> Option<Vec<u8>> {
 /// Decodes a string as written by dhcpd and dhclient. `input` must start with the opening quote. Also returns the
 /// length consumed.
 pub fn unquote(input: &str) -> Result<(Vec<u8>, usize), &'static str> {
-    let (bytes, mut text, mut at) = (input.as_bytes(), Vec::new(), 1);
+    let bytes = input.as_bytes();
+    let number =
+        |from: usize, len, radix| u8::from_str_radix(input.get(from..from + len)?, radix).ok();
+
+    let mut text = Vec::new();
+    let mut at = 1;
     loop {
-        let number =
-            |from: usize, len, radix| u8::from_str_radix(input.get(from..from + len)?, radix).ok();
         let (byte, len) = match bytes[at..] {
             [] | [b'\\'] => return Err("unterminated string"),
             [b'"', ..] => break,
@@ -232,18 +239,17 @@ pub fn unquote(input: &str) -> Result<(Vec<u8>, usize), &'static str> {
                     .count();
                 (number(at + 1, len, 8).unwrap_or(0), 1 + len)
             }
-            [b'\\', letter, ..] => (
-                b"trnb"
-                    .iter()
-                    .position(|known| *known == letter)
-                    .map_or(letter, |at| b"\t\r\n\x08"[at]),
-                2,
-            ),
+            [b'\\', b't', ..] => (b'\t', 2),
+            [b'\\', b'r', ..] => (b'\r', 2),
+            [b'\\', b'n', ..] => (b'\n', 2),
+            [b'\\', b'b', ..] => (0x08, 2),
+            [b'\\', letter, ..] => (letter, 2),
             [byte, ..] => (byte, 1),
         };
         text.push(byte);
         at += len;
     }
+
     Ok((text, at + 1))
 }
 

@@ -109,13 +109,13 @@ impl ClusterId {
         if !self.is_none() {
             return self;
         }
+
         // FNV-1a. The result must be the same in every release.
-        let bytes = incarnation
-            .to_be_bytes()
-            .into_iter()
-            .chain(server_duid_seed.iter().copied());
-        let step = |hash: u64, byte: u8| (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3);
-        Self(bytes.fold(0xcbf2_9ce4_8422_2325, step).max(1))
+        let mut hash: u64 = 0xcbf2_9ce4_8422_2325;
+        for byte in incarnation.to_be_bytes().iter().chain(server_duid_seed) {
+            hash = (hash ^ u64::from(*byte)).wrapping_mul(0x0100_0000_01b3);
+        }
+        Self(hash.max(1))
     }
 
     #[must_use]
@@ -180,6 +180,7 @@ impl FrontendId {
         let valid_chars = name
             .bytes()
             .all(|b| b.is_ascii_lowercase() || b.is_ascii_digit() || b == b'-' || b == b'.');
+
         if valid_start && valid_chars && name.len() <= 63 {
             Ok(Self(name.into()))
         } else {

@@ -43,6 +43,7 @@ impl Prefix {
         if bits & !mask(len) != 0 {
             return Err(PrefixError::HostBits(Ipv6Addr::from_bits(bits), len));
         }
+
         Ok(Self {
             bits,
             len_bits: len,
@@ -164,6 +165,7 @@ impl std::str::FromStr for Prefix {
             }
             None => (text, 128),
         };
+
         let address: Ipv6Addr = address
             .parse()
             .map_err(|_| ParsePrefixError::Address(address.to_owned()))?;

@@ -14,26 +14,32 @@ pub fn nearest<'k>(word: &str, known: impl IntoIterator<Item = &'k str>) -> Opti
     if word.len() > WORD_LEN_MAX {
         return None;
     }
-    let normalize = |text: &str| text.trim().to_lowercase().replace('-', "_");
+
     let word = normalize(word);
-    let distance = |known: &'k str| {
-        let other = normalize(known);
-        let distance = strsim::osa_distance(&word, &other);
-        let is_prefix = word.len() >= PREFIX_LEN_MIN && other.starts_with(&word);
-        let longer = word.chars().count().max(other.chars().count());
-        // At most one character in three may be wrong.
-        (distance * 3 <= longer)
-            .then_some((distance, known))
-            .or(is_prefix.then_some((longer, known)))
-    };
-    let known = known
+    known
         .into_iter()
         .take(KNOWN_MAX)
-        .filter(|known| known.len() <= WORD_LEN_MAX);
-    known
-        .filter_map(distance)
+        .filter(|known| known.len() <= WORD_LEN_MAX)
+        .filter_map(|known| Some((distance(&word, &normalize(known))?, known)))
         .min_by_key(|(distance, _)| *distance)
         .map(|(_, known)| known)
+}
+
+fn normalize(text: &str) -> String {
+    text.trim().to_lowercase().replace('-', "_")
+}
+
+/// How much two normalized words differ, or `None` if `known` is too different to suggest.
+fn distance(word: &str, known: &str) -> Option<usize> {
+    let edits = strsim::osa_distance(word, known);
+    let longer = word.chars().count().max(known.chars().count());
+    // At most one character in three may be wrong.
+    if edits * 3 <= longer {
+        return Some(edits);
+    }
+
+    let is_prefix = word.len() >= PREFIX_LEN_MIN && known.starts_with(word);
+    is_prefix.then_some(longer)
 }
 
 /// `: did you mean …?` for the end of a message. Empty if no name is similar.

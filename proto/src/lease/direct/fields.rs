@@ -48,10 +48,13 @@ impl Writer<'_> {
         let start = self.0.len();
         write(self);
         let end = self.0.len();
+
         if let Ok(len @ ..0x80) = u8::try_from(end - start) {
             self.0[start - 1] = len;
             return;
         }
+
+        // Append the length, move its first byte to the reserved place, and rotate its other bytes before the body.
         self.varint((end - start) as u64);
         let extra_len = self.0.len() - end - 1;
         self.0[start - 1] = self.0.remove(end);
@@ -77,6 +80,7 @@ impl Writer<'_> {
     /// The three fields `relay`, `reconfigure` and `name`.
     pub(super) fn extra(&mut self, first_field: u8, extra: Option<&LeaseExtra>) {
         let Some(extra) = extra else { return };
+
         if let Some(relay) = extra.relay() {
             self.message(first_field, |out| {
                 out.bytes(1, &relay.peer_address.octets());
@@ -89,6 +93,7 @@ impl Writer<'_> {
                 }
             });
         }
+
         self.number(first_field + 1, extra.reconfigure());
         if let Some(name) = extra.encoded_name() {
             self.bytes(first_field + 2, name);
@@ -125,6 +130,7 @@ impl<'a> Reader<'a> {
         } else {
             self.0.strip_prefix(&[first | 0x80, field >> 4])
         }?;
+
         let mut value = 0;
         for (at, &byte) in rest.iter().enumerate() {
             // The tenth byte holds only the highest bit.
@@ -189,13 +195,15 @@ impl<'a> Reader<'a> {
             .map(v1::NameState::decode)
             .transpose()
             .ok()?;
+
         let has_any = relay.is_some() || reconfigure || name.is_some();
         Some(has_any.then(|| LeaseExtra::new(relay, reconfigure, name.as_ref())))
     }
 
     /// Adds the fields from 30 on to `extra`.
     pub(super) fn later_fields(&mut self, extra: Option<LeaseExtra>) -> Option<Option<LeaseExtra>> {
-        let (client_interface, first_binding) = (self.number(30)?, self.number(31)?);
+        let client_interface = self.number(30)?;
+        let first_binding = self.number(31)?;
         let server_interface = str::from_utf8(self.bytes(32).unwrap_or_default()).ok()?;
         Some(with_later_fields(
             extra,

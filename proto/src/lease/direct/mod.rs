@@ -54,10 +54,10 @@ impl Lease {
 
     /// Decodes and validates a [`v1::Lease`].
     pub fn decode(bytes: &[u8]) -> Result<Self, ConvertError> {
-        Self::decode_fast(bytes).map_or_else(
-            || Self::try_from(&decode_with_prost::<v1::Lease>(bytes, "lease")?),
-            Ok,
-        )
+        match Self::decode_fast(bytes) {
+            Some(lease) => Ok(lease),
+            None => Self::try_from(&decode_with_prost::<v1::Lease>(bytes, "lease")?),
+        }
     }
 
     fn decode_fast(bytes: &[u8]) -> Option<Self> {
@@ -80,6 +80,7 @@ impl Lease {
             created: LogIndex(reader.number(17)?),
             confirmation: Confirmation::Confirmed,
         };
+
         let extra = reader.later_fields(lease.extra)?;
         let confirmation = reader.number::<i32>(55)?.try_into().ok()?;
         reader.end(Self {
@@ -111,10 +112,10 @@ impl LeaseUpdate {
 
     /// Decodes and validates a [`v1::LeaseUpdate`].
     pub fn decode(bytes: &[u8]) -> Result<Self, ConvertError> {
-        Self::decode_fast(bytes).map_or_else(
-            || Self::try_from(&decode_with_prost::<v1::LeaseUpdate>(bytes, "update")?),
-            Ok,
-        )
+        match Self::decode_fast(bytes) {
+            Some(update) => Ok(update),
+            None => Self::try_from(&decode_with_prost::<v1::LeaseUpdate>(bytes, "update")?),
+        }
     }
 
     fn decode_fast(bytes: &[u8]) -> Option<Self> {
@@ -133,6 +134,7 @@ impl LeaseUpdate {
             extra: reader.extra(11)?,
             requested: false,
         };
+
         let extra = reader.later_fields(update.extra)?;
         let requested = reader.number::<u64>(33)? != 0;
         reader.end(Self {
@@ -159,6 +161,7 @@ pub fn encode_each<T>(items: &[T], encode: impl Fn(&T, &mut Vec<u8>)) -> Vec<Byt
         encode(item, &mut bytes);
         lengths.push(bytes.len() - before);
     }
+
     let mut bytes = Bytes::from(bytes);
     lengths.into_iter().map(|len| bytes.split_to(len)).collect()
 }
@@ -169,6 +172,7 @@ pub fn decode_each<T>(
 ) -> Result<Vec<T>, ConvertError> {
     /// Caps preallocation, so that a long list of empty items cannot reserve much memory before it is rejected.
     const RESERVED_MAX: usize = 16 << 10;
+
     let mut decoded = Vec::with_capacity(encoded.len().min(RESERVED_MAX));
     for bytes in encoded {
         decoded.push(decode(bytes)?);
