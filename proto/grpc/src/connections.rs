@@ -33,6 +33,7 @@ impl Connections {
         if let Some(channel) = channels.get(address) {
             return Ok(channel.clone());
         }
+
         let cluster = self
             .security
             .identity()
@@ -45,6 +46,7 @@ impl Connections {
                 &self.security,
                 ExpectedServer::any_store(cluster),
             ));
+
         channels.insert(address.to_owned(), channel.clone());
         Ok(channel)
     }

@@ -24,7 +24,11 @@ const CHUNK_TIMEOUT: Duration = Duration::from_secs(20);
 /// Maximum chunk size in bytes. Must fit one log entry's changes, including relay data.
 pub const CHUNK_LEN_MAX: usize = 64 << 20;
 
-type Node = (String, LeasesClient<StoreChannel>);
+#[derive(Debug, Clone)]
+struct Node {
+    address: String,
+    client: LeasesClient<StoreChannel>,
+}
 
 /// A `Leases` client for a set of store nodes.
 #[derive(Debug, Clone)]
@@ -73,6 +77,7 @@ impl Feed {
             caller,
             last: Arc::default(),
         };
+
         let nodes = addresses
             .iter()
             .map(|address| feed.connect(address))
@@ -85,10 +90,10 @@ impl Feed {
 
     fn connect(&self, address: &str) -> Result<Node, TlsError> {
         let channel = StoreChannel::new(self.connections.get(address)?, self.caller.clone());
-        Ok((
-            address.to_owned(),
-            LeasesClient::new(channel).max_decoding_message_size(CHUNK_LEN_MAX),
-        ))
+        Ok(Node {
+            address: address.to_owned(),
+            client: LeasesClient::new(channel).max_decoding_message_size(CHUNK_LEN_MAX),
+        })
     }
 
     fn nodes(&self) -> Vec<Node> {
@@ -102,7 +107,7 @@ impl Feed {
     fn add_learned(&self) -> bool {
         let mut learned = members::addresses(&[], &self.connections.security);
         let mut nodes = self.nodes.lock().unwrap_or_else(PoisonError::into_inner);
-        learned.retain(|address| nodes.iter().all(|(known, _)| known != address));
+        learned.retain(|address| nodes.iter().all(|node| node.address != *address));
         nodes.extend(learned.iter().flat_map(|address| self.connect(address)));
         !learned.is_empty()
     }
@@ -120,6 +125,7 @@ impl Feed {
                 async move { node.query(request).await }
             })
         };
+
         let (first, rest) = match call(false).await {
             Err(FeedError::Unavailable(_)) => call(true).await?,
             answer => answer?,
@@ -167,12 +173,15 @@ impl Feed {
         chunk_timeout: Duration,
         call: impl Fn(LeasesClient<StoreChannel>) -> F,
     ) -> Result<(LeasePiece, Streaming<LeasePiece>), FeedError> {
-        let (mut errors, mut is_too_old) = (Vec::new(), false);
-        let (nodes, first) = (self.nodes(), self.last.load(Ordering::Relaxed));
+        let nodes = self.nodes();
+        let first = self.last.load(Ordering::Relaxed);
+
+        let mut errors = Vec::new();
+        let mut is_too_old = false;
         for at in (first..first + nodes.len()).map(|at| at % nodes.len()) {
-            let (address, node) = &nodes[at];
+            let Node { address, client } = &nodes[at];
             let opened = async {
-                let mut stream = timeout(NODE_TIMEOUT, call(node.clone()))
+                let mut stream = timeout(NODE_TIMEOUT, call(client.clone()))
                     .await
                     .map_err(|_| timed_out())??
                     .into_inner();
@@ -181,6 +190,7 @@ impl Feed {
                     .map_err(|_| timed_out())??;
                 Ok::<_, Status>((chunk.ok_or_else(timed_out)?, stream))
             };
+
             match opened.await {
                 Ok(opened) => {
                     self.last.store(at, Ordering::Relaxed);
@@ -203,6 +213,7 @@ impl Feed {
                 }
             }
         }
+
         Err(if is_too_old {
             FeedError::TooOld
         } else {
@@ -231,6 +242,7 @@ impl Chunks {
         if self.first.is_some() {
             return Ok(self.first.take());
         }
+
         let chunk = timeout(CHUNK_TIMEOUT, self.rest.message())
             .await
             .unwrap_or_else(|_| Err(timed_out()));
@@ -274,10 +286,12 @@ impl Watch {
                 .and_then(Result::ok)
                 .flatten();
             if chunk.is_none() {
+                // The stream has failed or stalled, so resume on the next node.
                 self.stream = None;
                 self.feed.last.fetch_add(1, Ordering::Relaxed);
             }
         }
+
         let chunk = match chunk {
             Some(chunk) => chunk,
             None => {
@@ -290,6 +304,7 @@ impl Watch {
                 chunk
             }
         };
+
         // Keep the requested start time until the log reaches it.
         if !matches!(self.request.from, Some(From::SinceUnixMs(since)) if chunk.unix_ms < since) {
             self.request.from = chunk.revision.map(From::After);

@@ -33,12 +33,14 @@ impl StagedFile {
     pub fn new(file: PathBuf, text: &str, model: Option<&Metadata>) -> io::Result<Self> {
         let mut temp = NamedTempFile::new_in(parent(&file))?;
         temp.write_all(text.as_bytes())?;
+
         let mut has_owner = true;
         if let Some(model) = model {
             has_owner = fchown(temp.as_file(), Some(model.uid()), Some(model.gid())).is_ok();
             temp.as_file()
                 .set_permissions(Permissions::from_mode(model.mode() & 0o777))?;
         }
+
         temp.as_file().sync_all()?;
         Ok(Self {
             temp,

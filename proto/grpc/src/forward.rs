@@ -93,36 +93,39 @@ impl Forwarded {
         if !headers.contains_key(METADATA_KEY) {
             return Ok(None);
         }
-        let parse = || {
-            let bytes = MetadataMap::from_headers(headers.clone())
-                .get_bin(METADATA_KEY)?
-                .to_bytes()
-                .ok()?;
-            let ForwardedCaller {
-                token_hash,
-                chain,
-                address,
-                proxy_user,
-            } = ForwardedCaller::decode(bytes).ok()?;
-            let credential = if let Some(user) = proxy_user {
-                Credential::Proxy {
-                    token: user.token_hash.try_into().ok()?,
-                    user: user.name,
-                    role: user.role.parse().ok()?,
-                }
-            } else if chain.is_empty() {
-                Credential::Token(token_hash.try_into().ok()?)
-            } else {
-                Credential::Certificate(chain.into_iter().map(CertificateDer::from).collect())
-            };
-            Some(Self {
-                credential,
-                address: address.parse().ok()?,
-            })
-        };
-        parse()
+
+        Self::parse(headers)
             .map(Some)
             .ok_or_else(|| Status::unauthenticated(format!("invalid {METADATA_KEY} metadata")))
+    }
+
+    fn parse(headers: &HeaderMap) -> Option<Self> {
+        let bytes = MetadataMap::from_headers(headers.clone())
+            .get_bin(METADATA_KEY)?
+            .to_bytes()
+            .ok()?;
+        let ForwardedCaller {
+            token_hash,
+            chain,
+            address,
+            proxy_user,
+        } = ForwardedCaller::decode(bytes).ok()?;
+
+        let credential = if let Some(user) = proxy_user {
+            Credential::Proxy {
+                token: user.token_hash.try_into().ok()?,
+                user: user.name,
+                role: user.role.parse().ok()?,
+            }
+        } else if chain.is_empty() {
+            Credential::Token(token_hash.try_into().ok()?)
+        } else {
+            Credential::Certificate(chain.into_iter().map(CertificateDer::from).collect())
+        };
+        Some(Self {
+            credential,
+            address: address.parse().ok()?,
+        })
     }
 }
 
@@ -152,6 +155,7 @@ impl From<&Forwarded> for OnBehalfOf {
                 caller.chain = chain.iter().map(|der| der.to_vec()).collect()
             }
         }
+
         let mut value = BinaryMetadataValue::from_bytes(&caller.encode_to_vec());
         value.set_sensitive(true);
         Self(Some(value))
@@ -193,6 +197,7 @@ impl<F: Future<Output = Status>> Body for UntilRevoked<F> {
         let Poll::Ready(status) = revoked.as_mut().poll(cx) else {
             return Pin::new(body).poll_frame(cx);
         };
+
         self.0 = None;
         let mut trailers = HeaderMap::new();
         Poll::Ready(Some(

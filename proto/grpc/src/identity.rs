@@ -142,9 +142,11 @@ impl Identity {
         role: Role,
         name: impl Into<String>,
     ) -> Result<Self, IdentityError> {
-        let (cluster, name) = (cluster.into(), name.into());
+        let cluster = cluster.into();
+        let name = name.into();
         check_name("cluster name", &cluster)?;
         check_name(if role.is_node() { "node name" } else { "name" }, &name)?;
+
         Ok(Self {
             cluster,
             role,
@@ -230,6 +232,7 @@ pub fn check_name(what: &'static str, name: &str) -> Result<(), IdentityError> {
     if (1..=MAX_NAME_LENGTH).contains(&name.len()) && name.bytes().all(is_allowed) {
         return Ok(());
     }
+
     Err(IdentityError::BadName {
         what,
         given: name.to_owned(),
@@ -255,6 +258,7 @@ impl FromStr for Identity {
         else {
             return Err(malformed());
         };
+
         Self::new(cluster, role.parse()?, name)
     }
 }
@@ -336,6 +340,7 @@ pub fn require_role<T>(request: &Request<T>, allowed: &[Role]) -> Result<Caller,
             "the connection is not authenticated",
         ));
     };
+
     match peer.caller.identity() {
         Some(identity) if !allowed.contains(&identity.role()) => {
             let roles: Vec<&str> = allowed.iter().map(|role| role.as_str()).collect();

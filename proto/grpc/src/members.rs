@@ -36,6 +36,7 @@ pub fn save(cert: &Path, members: &[StoreMember]) {
     if members.is_empty() || load(cert) == members {
         return;
     }
+
     let lines: Vec<String> = members
         .iter()
         .map(|node| format!("{} {}\n", node.address, node.name))
@@ -62,6 +63,7 @@ pub fn addresses(configured: &[String], security: &Security) -> Vec<String> {
     let Some(files) = security.files() else {
         return all;
     };
+
     // A profile learns only when it is used, so also consult the nodes that `init` or `join` put beside it.
     let local = ["store", "frontend"]
         .map(|role| load(&files.cert.with_file_name(format!("../{role}/cert.pem"))));

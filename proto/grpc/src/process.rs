@@ -48,6 +48,7 @@ impl CertificateHealth {
             .iter()
             .any(|warning| warning.code() == WarningCode::RenewalFailing);
         let renews = material.renew_at_unix_secs().is_some() && !is_overdue;
+
         Some(Self {
             until_unix_secs: material.not_after_unix_secs(),
             renews,

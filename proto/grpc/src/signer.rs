@@ -27,6 +27,7 @@ pub fn base_params(cluster: &str, common_name: &str, validity: [i64; 2]) -> Cert
     let mut name = DistinguishedName::new();
     name.push(DnType::OrganizationName, cluster);
     name.push(DnType::CommonName, common_name);
+
     let mut params = CertificateParams::default();
     params.distinguished_name = name;
     [params.not_before, params.not_after] = validity.map(|secs| {
@@ -42,6 +43,7 @@ pub fn hosts_of(address: &str) -> Vec<String> {
     let Some((host, _)) = address.rsplit_once(':') else {
         return Vec::new();
     };
+
     let host = host
         .trim_matches(['[', ']', '.'])
         .split('%')
@@ -80,6 +82,7 @@ pub fn holder_params(
         &format!("{} {}", identity.role(), identity.name()),
         validity,
     );
+
     params.subject_alt_names = vec![SanType::URI(identity.to_string().try_into()?)];
     if identity.role() == Role::Store {
         params
@@ -94,6 +97,7 @@ pub fn holder_params(
             .subject_alt_names
             .push(SanType::URI(origin.to_uri().try_into()?));
     }
+
     params.use_authority_key_identifier_extension = true;
     params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
     params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];
@@ -102,6 +106,7 @@ pub fn holder_params(
             .extended_key_usages
             .push(ExtendedKeyUsagePurpose::ServerAuth);
     }
+
     // rcgen would derive the serial number from the key, which does not change on renewal.
     let mut serial = [0x40; 17];
     getrandom::fill(&mut serial[1..]).map_err(|_| rcgen::Error::RingUnspecified)?;
@@ -183,6 +188,7 @@ impl Signer {
             }
             _ => {}
         }
+
         let text = fs::read_to_string(path).map_err(|error| LoadSignerError::Unreadable {
             path: path.to_owned(),
             error,
@@ -204,17 +210,20 @@ impl Signer {
             .ok_or(INVALID)?;
         let der = CertificateDer::from_pem_slice(certificate.as_bytes()).map_err(|_| INVALID)?;
         let (_, own) = X509Certificate::from_der(&der).map_err(|_| INVALID)?;
+
         let key = PrivateKeyDer::from_pem_slice(text.as_bytes()).map_err(|_| INVALID)?;
         let key = KeyPair::try_from(&key).map_err(|_| INVALID)?;
         if !own.is_ca() || *own.public_key().subject_public_key.data != *key.public_key_raw() {
             return Err(INVALID);
         }
+
         let mut cas = cas
             .iter()
             .filter_map(|ca| X509Certificate::from_der(ca).ok());
         if !cas.any(|(_, ca)| own.verify_signature(Some(ca.public_key())).is_ok()) {
             return Err(ParseSignerError::Untrusted);
         }
+
         Ok(Self {
             text: text.to_owned(),
             ca: own.issuer().to_string(),
@@ -241,15 +250,18 @@ impl Signer {
         if !(from..until).contains(&now_unix_secs) {
             return Err(SignError::OutsideValidity);
         }
-        let sign = || {
-            let validity = [
-                now_unix_secs - BACKDATE_SECS,
-                until.min(now_unix_secs + lifetime_secs),
-            ];
-            holder_params(identity, hosts, validity, Some(origin))?
-                .signed_by(&SubjectPublicKeyInfo::from_der(key)?, &self.issuer)
-        };
-        let signed = sign().map_err(SignError::Certificate)?;
+
+        let validity = [
+            now_unix_secs - BACKDATE_SECS,
+            until.min(now_unix_secs + lifetime_secs),
+        ];
+        let params = holder_params(identity, hosts, validity, Some(origin))
+            .map_err(SignError::Certificate)?;
+        let key = SubjectPublicKeyInfo::from_der(key).map_err(SignError::Certificate)?;
+
+        let signed = params
+            .signed_by(&key, &self.issuer)
+            .map_err(SignError::Certificate)?;
         Ok(format!("{}{}\n", signed.pem(), self.certificate))
     }
 }

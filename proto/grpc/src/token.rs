@@ -62,6 +62,7 @@ pub fn api_token_hash(text: &str) -> Result<[u8; 32], TokenError> {
     if text.starts_with(PREFIX) {
         return Err(TokenError::UnexpectedJoinToken);
     }
+
     let secret = text
         .strip_prefix(API_PREFIX)
         .and_then(|rest| BASE64URL_NOPAD.decode(rest.as_bytes()).ok());
@@ -84,6 +85,7 @@ impl Token {
         let (ca_hash, rest) = body.split_first_chunk::<32>()?;
         let (secret, rest) = rest.split_first_chunk::<16>()?;
         let (name, store) = std::str::from_utf8(rest).ok()?.split_once(',')?;
+
         let is_intact = sha256(body).starts_with(checksum) && rest.iter().all(u8::is_ascii_graphic);
         is_intact.then_some(Self {
             role: role.parse().ok()?,
@@ -116,6 +118,7 @@ impl fmt::Display for Token {
         let mut bytes = [&self.ca_hash[..], &self.secret[..], names.as_bytes()].concat();
         let checksum = sha256(&bytes);
         bytes.extend(&checksum[..CHECKSUM_LEN]);
+
         write!(
             f,
             "{PREFIX}{}-{}",

@@ -42,6 +42,7 @@ impl Unavailable {
             Some(self),
             "released clients would misread {status}"
         );
+
         status
             .metadata_mut()
             .insert(METADATA_KEY, AsciiMetadataValue::from_static(self.code()));
@@ -51,21 +52,26 @@ impl Unavailable {
     /// The reason in a status. An unrecognised code counts as an unknown outcome, which prevents a retry.
     #[must_use]
     pub fn of(status: &Status) -> Option<Self> {
-        let text = status.message();
         match status.metadata().get(METADATA_KEY) {
             Some(code) if code == Self::Election.code() => Some(Self::Election),
             Some(_) => Some(Self::OutcomeUnknown),
-            None if OUTCOME_UNKNOWN_PHRASES
-                .iter()
-                .any(|phrase| text.contains(phrase)) =>
-            {
-                Some(Self::OutcomeUnknown)
-            }
-            None => ELECTION_PREFIXES
-                .iter()
-                .any(|prefix| text.starts_with(prefix))
-                .then_some(Self::Election),
+            None => Self::from_released(status.message()),
         }
+    }
+
+    /// Classifies the message of a release that sends no code.
+    fn from_released(text: &str) -> Option<Self> {
+        if OUTCOME_UNKNOWN_PHRASES
+            .iter()
+            .any(|phrase| text.contains(phrase))
+        {
+            return Some(Self::OutcomeUnknown);
+        }
+
+        ELECTION_PREFIXES
+            .iter()
+            .any(|prefix| text.starts_with(prefix))
+            .then_some(Self::Election)
     }
 }
 

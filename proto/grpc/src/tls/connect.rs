@@ -57,11 +57,13 @@ pub fn endpoint(address: &str) -> Result<Endpoint, TlsError> {
     let invalid = || TlsError::Address {
         address: address.to_owned(),
     };
+
     // Use the http scheme, or tonic would try to do TLS itself.
     let uri: Uri = format!("http://{address}").parse().map_err(|_| invalid())?;
     if uri.port_u16().is_none() || uri.host().is_none_or(str::is_empty) || uri.path() != "/" {
         return Err(invalid());
     }
+
     Ok(Endpoint::from(uri)
         // Each stream has its own window. A few unread streams must not use up the connection's and stall the rest.
         .initial_connection_window_size(1 << 30)
@@ -110,25 +112,8 @@ impl Connector {
         let address = uri
             .authority()
             .map_or_else(String::new, ToString::to_string);
-        let attempt = async {
-            let (stream, peer) = self.open_tcp(&address).await?;
-            match &self.security {
-                Security::InsecureLoopback => Ok(PeerStream::plain(stream)),
-                Security::Mutual(tls) => {
-                    let material = tls.current();
-                    let config = material.client_config(&self.expected)?;
-                    let stream =
-                        handshake(TlsConnector::from(Arc::new(config)), stream, peer).await?;
-                    let chain =
-                        Chain::from(stream.get_ref().1.peer_certificates().unwrap_or_default());
-                    let wire = PeerStream::tls(stream);
-                    let handle = Arc::downgrade(&wire.handle());
-                    tokio::spawn(recheck_loop(Arc::clone(tls), material, chain, handle, peer));
-                    Ok(wire)
-                }
-            }
-        };
-        match tokio::time::timeout(self.timeout, attempt).await {
+
+        match tokio::time::timeout(self.timeout, self.open_stream(&address)).await {
             Ok(Ok(mut stream)) => {
                 stream.progress = self.progress;
                 Ok(TokioIo::new(stream))
@@ -141,6 +126,24 @@ impl Connector {
         }
     }
 
+    async fn open_stream(&self, address: &str) -> Result<PeerStream, ConnectError> {
+        let (stream, peer) = self.open_tcp(address).await?;
+        let tls = match &self.security {
+            Security::InsecureLoopback => return Ok(PeerStream::plain(stream)),
+            Security::Mutual(tls) => tls,
+        };
+
+        let material = tls.current();
+        let config = material.client_config(&self.expected)?;
+        let stream = handshake(TlsConnector::from(Arc::new(config)), stream, peer).await?;
+
+        let chain = Chain::from(stream.get_ref().1.peer_certificates().unwrap_or_default());
+        let wire = PeerStream::tls(stream);
+        let handle = Arc::downgrade(&wire.handle());
+        tokio::spawn(recheck_loop(Arc::clone(tls), material, chain, handle, peer));
+        Ok(wire)
+    }
+
     /// Tries each resolved address in turn, and returns the last error if all fail.
     async fn open_tcp(&self, address: &str) -> Result<(TcpStream, SocketAddr), ConnectError> {
         let unresolved = |detail: String| ConnectError::Resolve {
@@ -150,12 +153,14 @@ impl Connector {
         let found = lookup_host(address)
             .await
             .map_err(|error| unresolved(error.to_string()))?;
+
         let mut failure = unresolved("no addresses found".to_owned());
         for peer in found {
             if let Err(refused) = may_dial(&self.security, peer) {
                 failure = refused;
                 continue;
             }
+
             match TcpStream::connect(peer)
                 .await
                 .and_then(|stream| set_socket_options(&stream).map(|()| stream))
@@ -196,10 +201,12 @@ async fn recheck_loop(
         let Some(handle) = handle.upgrade() else {
             return;
         };
+
         let current = tls.current();
         if Arc::ptr_eq(&current, &verified_with) {
             continue;
         }
+
         if let Some(reason) = current.distrust_reason(&chain) {
             // Log reference: This process closed its connection to a store node whose certificate is no longer
             // trusted. This is expected after a revocation. Otherwise, check this process's `ca` and `crl` files.
@@ -222,6 +229,8 @@ pub(super) async fn handshake(
         .connect(ServerName::IpAddress(peer.ip().into()), stream)
         .await
         .map_err(|e| failed(&e))?;
+
+    // The server sends its first bytes only after it has accepted the client's certificate.
     match stream.fill_buf().await {
         Ok([]) => Err(failed(&io::ErrorKind::UnexpectedEof.into())),
         Ok(_) => Ok(stream),

@@ -132,6 +132,7 @@ impl ConnectError {
             }
             _ => false,
         };
+
         Self::Handshake {
             address,
             reason: explain_io(error),

@@ -120,6 +120,7 @@ impl OpenConnections {
         now: Instant,
     ) -> ConnectionPermit {
         let mut table = self.table();
+
         // Plaintext peers have no identity, so only the total limit applies.
         let own_limit = if client.identity.is_some() {
             limits.connections_per_identity
@@ -138,6 +139,7 @@ impl OpenConnections {
             let largest = largest.clone();
             table.close_quietest(&largest, now);
         }
+
         let key = table.next;
         table.next += 1;
         *table.counts.entry(client.identity.clone()).or_default() += 1;
@@ -145,6 +147,7 @@ impl OpenConnections {
             .entries
             .insert(key, OpenConnection { client, since: now });
         drop(table);
+
         ConnectionPermit {
             connections: Arc::clone(self),
             key,
@@ -164,6 +167,7 @@ impl OpenConnections {
             .filter(|(_, e)| is_silent(e))
             .map(|(key, _)| *key)
             .collect();
+
         for key in silent {
             table.close(key, "timed out waiting for the HTTP/2 preface");
         }
@@ -191,6 +195,7 @@ impl OpenConnections {
             })
             .collect();
         drop(table);
+
         for (key, chain) in chains {
             let distrusted = material.distrust_reason(&chain);
             let mut table = self.table();
@@ -224,6 +229,7 @@ impl Table {
         else {
             return;
         };
+
         let held = self.counts.get(identity).copied().unwrap_or(0);
         self.close(
             key,
@@ -238,15 +244,16 @@ impl Table {
         let Some(entry) = self.remove(key) else {
             return;
         };
-        let who = entry.client;
-        who.handle.close();
+
+        let client = entry.client;
+        client.handle.close();
+
         // After the first 64, warn only at powers of two, so that a flood cannot fill the log.
         self.ended += 1;
-        let (peer, who) = (
-            who.peer,
-            who.identity
-                .map_or_else(|| "plain text".to_owned(), |identity| identity.to_string()),
-        );
+        let peer = client.peer;
+        let who = client
+            .identity
+            .map_or_else(|| "plain text".to_owned(), |identity| identity.to_string());
         if self.ended < 64 || self.ended.is_power_of_two() {
             // Log reference: A store node closed a connection because the caller's certificate is no longer trusted
             // or the caller exceeded a limit. This is expected after a revocation. Otherwise, investigate the caller

@@ -14,10 +14,8 @@ const RENEWAL_GRACE_SECS: i64 = 86_400;
 
 /// A warning if the certificate has expired, will soon, or has missed its automatic renewal.
 pub(super) fn certificate_warning(material: &Material, now_unix_secs: i64) -> Option<Warning> {
-    let (from, until) = (
-        material.not_before_unix_secs(),
-        material.not_after_unix_secs(),
-    );
+    let from = material.not_before_unix_secs();
+    let until = material.not_after_unix_secs();
     let (code, warn_at, advice) = match material.renew_at_unix_secs() {
         Some(due) => (
             WarningCode::RenewalFailing,
@@ -30,18 +28,20 @@ pub(super) fn certificate_warning(material: &Material, now_unix_secs: i64) -> Op
             "renew it with `leasehold certs renew` (no restart is needed)",
         ),
     };
-    (now_unix_secs >= warn_at).then(|| {
-        let left = until.saturating_sub(now_unix_secs);
-        let effect = if left > 0 {
-            ""
-        } else {
-            "existing connections stay open, but new ones are refused; "
-        };
-        Warning::new(
-            code,
-            format!("the certificate {}: {effect}{advice}", expires(left)),
-        )
-    })
+    if now_unix_secs < warn_at {
+        return None;
+    }
+
+    let left = until.saturating_sub(now_unix_secs);
+    let effect = if left > 0 {
+        ""
+    } else {
+        "existing connections stay open, but new ones are refused; "
+    };
+    Some(Warning::new(
+        code,
+        format!("the certificate {}: {effect}{advice}", expires(left)),
+    ))
 }
 
 /// A warning if the CA or an intermediate in the certificate's chain has expired or will soon.

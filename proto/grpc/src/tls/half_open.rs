@@ -51,6 +51,7 @@ impl<T> HalfOpen<T> {
         } else {
             None
         };
+
         self.entries.insert(self.next, (source, handshake));
         self.next = self.next.wrapping_add(1);
         evicted
@@ -70,6 +71,7 @@ impl<T> HalfOpen<T> {
             .into_iter()
             .find(|(_, count)| *count > self.capacity / 2)
             .map(|(source, _)| source);
+
         let is_candidate = |source: &Source| flooding.is_none_or(|flooding| *source == flooding);
         let key = self
             .entries

@@ -28,13 +28,8 @@ impl HttpsFiles {
     }
 
     fn load(&self) -> Result<Arc<CertifiedKey>, TlsError> {
-        load_key(
-            &self.cert,
-            &self.key,
-            certificates(FileKind::Cert, &self.cert)?,
-            &ring::default_provider(),
-        )
-        .map(Arc::new)
+        let chain = certificates(FileKind::Cert, &self.cert)?;
+        load_key(&self.cert, &self.key, chain, &ring::default_provider()).map(Arc::new)
     }
 
     fn stamps(&self) -> [Stamp; 2] {

@@ -61,6 +61,7 @@ pub(super) async fn serve(
         peer,
         reply,
     }));
+
     let answer = match result
         .await
         .unwrap_or_else(|_| Err(Status::unavailable("too many join requests")))
@@ -91,14 +92,17 @@ pub(super) async fn serve(
 /// `Unavailable` if no node could handle the request. Any other code is a refusal.
 pub async fn join(token: &Token, mut request: JoinRequest) -> Result<Joined, Status> {
     request.secret = token.secret.to_vec();
+
     let mut retrying_since = None;
     loop {
         let mut next: VecDeque<String> = token.store.iter().cloned().collect();
-        let (mut tried, mut may_recover) = (BTreeMap::new(), false);
+        let mut tried = BTreeMap::new();
+        let mut may_recover = false;
         while let Some(address) = next.pop_front() {
             if tried.contains_key(&address) {
                 continue;
             }
+
             let result = timeout(RETRY_TIMEOUT, exchange(&address, token.ca_hash, &request)).await;
             let why = match result.unwrap_or_else(|elapsed| Err(elapsed.into())) {
                 Ok(JoinAnswer {
@@ -123,6 +127,7 @@ pub async fn join(token: &Token, mut request: JoinRequest) -> Result<Joined, Sta
                     let tls = error
                         .get_ref()
                         .and_then(|inner| inner.downcast_ref::<Error>());
+                    // A TLS error would only happen again, but a network error may pass.
                     may_recover |= tls.is_none();
                     if matches!(
                         tls,
@@ -170,11 +175,13 @@ async fn exchange(
         .with_custom_certificate_verifier(Arc::new(verifier))
         .with_no_client_auth();
     config.alpn_protocols = vec![super::material::JOIN_PROTOCOL.to_vec()];
+
     let stream = timeout(CONNECT_TIMEOUT, TcpStream::connect(address)).await??;
     let name = ServerName::IpAddress(stream.peer_addr()?.ip().into());
     let mut stream = TlsConnector::from(Arc::new(config))
         .connect(name, stream)
         .await?;
+
     send(&mut stream, request).await?;
     receive(&mut stream, ANSWER_LEN_MAX).await
 }
@@ -197,6 +204,7 @@ async fn receive<M: Message + Default>(
             "the join message exceeds {len_max} bytes"
         )));
     }
+
     let mut bytes = vec![0; len as usize];
     stream.read_exact(&mut bytes).await?;
     M::decode(&bytes[..]).map_err(io::Error::other)
@@ -223,6 +231,7 @@ impl ServerCertVerifier for PinnedStore {
             .find(|ca| key_hash(ca) == Some(self.ca_hash));
         let mut roots = RootCertStore::empty();
         roots.add(ca.ok_or(CertificateError::UnknownIssuer)?.clone())?;
+
         let parsed = ParsedCertificate::try_from(end_entity)?;
         verify_server_cert_signed_by_trust_anchor(
             &parsed,
@@ -231,6 +240,7 @@ impl ServerCertVerifier for PinnedStore {
             now,
             self.algorithms.all,
         )?;
+
         let peer = certificate_info(end_entity).map_err(refused)?.identity;
         ExpectedServer::any_store(peer.cluster())
             .check(&peer)

@@ -175,15 +175,18 @@ pub fn listen(
     if matches!(security, Security::InsecureLoopback) && !is_loopback(address) {
         return Err(TlsError::NotLoopback { address });
     }
+
     if let Some(warning) = security.insecurity_warning() {
         // Log reference: The process is running without TLS or without a revocation list. Configure `[tls]`,
         // including `crl`, in its node file.
         tracing::warn!(event = "security_open", "{warning}");
     }
+
     let (sender, ready) = mpsc::channel(READY_QUEUE);
     let stats = Arc::new(IncomingStats::default());
     let connections = Arc::new(OpenConnections::default());
     tokio::spawn(recheck_loop(Arc::downgrade(&connections), security.clone()));
+
     let joins = Arc::new(OnceLock::new());
     let gate = Acceptor {
         security: security.clone(),
@@ -221,6 +224,7 @@ async fn recheck_loop(connections: Weak<OpenConnections>, security: Security) {
         let Some(connections) = connections.upgrade() else {
             return;
         };
+
         connections.close_silent(Instant::now());
         if let Some(material) = security.material()
             && connections.needs_reverify(&material)
@@ -239,11 +243,13 @@ async fn recheck_loop(connections: Weak<OpenConnections>, security: Security) {
 async fn accept_loop(listener: TcpListener, gate: Arc<Acceptor>) {
     let mut table: HalfOpen<AbortHandle> = HalfOpen::new(gate.limits.half_open);
     let mut handshakes: JoinSet<u64> = JoinSet::new();
+
     loop {
         tokio::select! {
             accepted = listener.accept() => match accepted {
                 Ok((stream, peer)) => {
-                    let (gate, key) = (Arc::clone(&gate), table.next_key());
+                    let gate = Arc::clone(&gate);
+                    let key = table.next_key();
                     let stats = Arc::clone(&gate.stats);
                     let task = handshakes.spawn(async move {
                         gate.admit(stream, peer).await;
@@ -274,49 +280,7 @@ async fn accept_loop(listener: TcpListener, gate: Arc<Acceptor>) {
 impl Acceptor {
     /// Performs the handshake, then queues or refuses the connection.
     async fn admit(&self, stream: TcpStream, peer: SocketAddr) {
-        let admitted = async {
-            set_socket_options(&stream).map_err(|e| e.to_string())?;
-            let (wire, info, proof) = match &self.security {
-                Security::Mutual(tls) => {
-                    let handshake = handshake(stream, peer, tls, self.joins.get());
-                    let done = tokio::time::timeout(self.limits.handshake_timeout, handshake)
-                        .await
-                        .map_err(|_| "TLS handshake timed out".to_owned())??;
-                    let Some(authenticated) = done else {
-                        return Ok(None);
-                    };
-                    authenticated
-                }
-                // Defence in depth: a loopback listener should only ever see local peers.
-                Security::InsecureLoopback if !is_loopback(peer) => {
-                    return Err("plain text connection from a non-loopback address".to_owned());
-                }
-                Security::InsecureLoopback => {
-                    let info = PeerInfo {
-                        address: peer,
-                        caller: Caller::InsecureLoopback,
-                        serial: None,
-                        chain: [].into(),
-                    };
-                    (PeerStream::plain(stream), info, None)
-                }
-            };
-            let accepted = AcceptedPeer {
-                peer,
-                identity: info.caller.identity().cloned(),
-                proof,
-                handle: wire.handle(),
-            };
-            let permit = self
-                .connections
-                .admit(accepted, &self.limits, Instant::now());
-            Ok(Some(Connection {
-                wire,
-                peer: info,
-                _permit: permit,
-            }))
-        };
-        match admitted.await {
+        match self.establish(stream, peer).await {
             Ok(None) => {}
             Ok(Some(connection)) => {
                 // Fails only if the server has shut down.
@@ -327,6 +291,65 @@ impl Acceptor {
             Err(reason) => self.stats.refuse(peer, &reason),
         }
     }
+
+    /// Authenticates the peer and adds it to the open connections. Returns `None` after serving a join request.
+    async fn establish(
+        &self,
+        stream: TcpStream,
+        peer: SocketAddr,
+    ) -> Result<Option<Connection>, String> {
+        set_socket_options(&stream).map_err(|e| e.to_string())?;
+
+        let Authenticated { wire, info, proof } = match &self.security {
+            Security::Mutual(tls) => {
+                let handshake = handshake(stream, peer, tls, self.joins.get());
+                let done = tokio::time::timeout(self.limits.handshake_timeout, handshake)
+                    .await
+                    .map_err(|_| "TLS handshake timed out".to_owned())??;
+                let Some(authenticated) = done else {
+                    return Ok(None);
+                };
+                authenticated
+            }
+            // Defence in depth: a loopback listener should only ever see local peers.
+            Security::InsecureLoopback if !is_loopback(peer) => {
+                return Err("plain text connection from a non-loopback address".to_owned());
+            }
+            Security::InsecureLoopback => Authenticated {
+                wire: PeerStream::plain(stream),
+                info: PeerInfo {
+                    address: peer,
+                    caller: Caller::InsecureLoopback,
+                    serial: None,
+                    chain: [].into(),
+                },
+                proof: None,
+            },
+        };
+
+        let accepted = AcceptedPeer {
+            peer,
+            identity: info.caller.identity().cloned(),
+            proof,
+            handle: wire.handle(),
+        };
+        let permit = self
+            .connections
+            .admit(accepted, &self.limits, Instant::now());
+        Ok(Some(Connection {
+            wire,
+            peer: info,
+            _permit: permit,
+        }))
+    }
+}
+
+/// A connection whose peer is known, before it counts against the limits.
+struct Authenticated {
+    wire: PeerStream,
+    info: PeerInfo,
+    /// `None` in plain text.
+    proof: Option<Proof>,
 }
 
 /// Returns `None` after serving a join request.
@@ -335,12 +358,13 @@ async fn handshake(
     address: SocketAddr,
     tls: &MutualTls,
     joins: Option<&mpsc::Sender<JoinCall>>,
-) -> Result<Option<(PeerStream, PeerInfo, Option<Proof>)>, String> {
+) -> Result<Option<Authenticated>, String> {
     let failed = |error: io::Error| explain_io(&error);
     let start = LazyConfigAcceptor::new(rustls::server::Acceptor::default(), stream)
         .await
         .map_err(failed)?;
     let verified_with = tls.current();
+
     let is_join = start
         .client_hello()
         .alpn()
@@ -355,10 +379,12 @@ async fn handshake(
             .map(|()| None)
             .map_err(failed);
     }
+
     let stream = start
         .into_stream(verified_with.server_config())
         .await
         .map_err(failed)?;
+
     let (_, session) = stream.get_ref();
     // The verifier has already read the same certificate during the handshake.
     let chain = Chain::from(session.peer_certificates().unwrap_or_default());
@@ -373,14 +399,15 @@ async fn handshake(
         serial: Some(facts.serial.into()),
         chain: Arc::clone(&chain),
     };
-    Ok(Some((
-        PeerStream::tls(stream),
+
+    Ok(Some(Authenticated {
+        wire: PeerStream::tls(stream),
         info,
-        Some(Proof {
+        proof: Some(Proof {
             chain,
             verified_with,
         }),
-    )))
+    }))
 }
 
 /// One accepted connection. tonic puts its [`PeerInfo`] into the extensions of each request.

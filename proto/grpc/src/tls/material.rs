@@ -78,12 +78,14 @@ impl Material {
         let provider = Arc::new(ring::default_provider());
         let cas = certificates(FileKind::Ca, &files.ca)?;
         let roots = Arc::new(load_roots(&files.ca, &cas)?);
+
         let certificates = certificates(FileKind::Cert, &files.cert)?;
         let facts = certificate_info(&certificates[0]).map_err(|source| TlsError::Identity {
             path: files.cert.clone(),
             source,
         })?;
         check_chain(files, &roots, &provider, &certificates, &facts)?;
+
         let known: Vec<_> = cas.iter().chain(&certificates[1..]).collect();
         let (chain, covered) = revocation::verifier(
             &files.ca,
@@ -100,6 +102,7 @@ impl Material {
             .filter_map(|known| Some(parsed(known)?.subject().to_string()))
             .collect();
         let ca = root_subject(&certificates);
+
         let key = load_key(&files.cert, &files.key, certificates.clone(), &provider)?;
         // A joining client has only the hash of the CA, so it needs the certificate too.
         let with_cas =
@@ -111,6 +114,7 @@ impl Material {
             anonymous,
             &provider,
         )?;
+
         let own = Arc::new(SingleCertAndKey::from(key));
         let verifier = ClientIdentityVerifier {
             chain: Arc::clone(&chain),
@@ -118,6 +122,7 @@ impl Material {
             is_mandatory: true,
         };
         let server = server_config(b"h2", Arc::clone(&own), Arc::new(verifier), &provider)?;
+
         Ok(Self {
             facts,
             certificates,
@@ -220,6 +225,7 @@ impl Material {
     pub fn distrust_reason(&self, chain: &[CertificateDer<'static>]) -> Option<String> {
         let (end_entity, intermediates) = chain.split_first()?;
         let facts = certificate_info(end_entity).ok()?;
+
         match self
             .chain
             .verify_client_cert(end_entity, intermediates, within_validity(&facts))
@@ -266,6 +272,7 @@ impl Material {
             provider: Arc::clone(&self.provider),
             expected: expected.clone(),
         };
+
         let own = Arc::clone(&self.own);
         let mut config = ClientConfig::builder_with_provider(Arc::clone(&self.provider))
             .with_safe_default_protocol_versions()
@@ -273,6 +280,7 @@ impl Material {
             .dangerous()
             .with_custom_certificate_verifier(Arc::new(verifier))
             .with_client_cert_resolver(own);
+
         config.alpn_protocols = vec![b"h2".to_vec()];
         config.enable_sni = false;
         config.resumption = Resumption::disabled();
@@ -297,6 +305,7 @@ fn server_config(
         .map_err(|e| setup_error(&e))?
         .with_client_cert_verifier(verifier)
         .with_cert_resolver(own);
+
     config.alpn_protocols = vec![protocol.to_vec()];
     config.session_storage = Arc::new(NoServerSessionStorage {});
     config.send_tls13_tickets = 0;
@@ -323,6 +332,7 @@ fn check_chain(
         WebPkiClientVerifier::builder_with_provider(Arc::clone(roots), Arc::clone(provider))
             .build()
             .map_err(|e| content_error(FileKind::Ca, &files.ca, &e))?;
+
     verifier
         .verify_client_cert(&certificates[0], &certificates[1..], within_validity(facts))
         .map(|_| ())
@@ -366,19 +376,14 @@ pub(super) fn load_key(
     let mode = file.metadata().map_err(failed)?.permissions().mode() & 0o777;
     let mut bytes = Vec::new();
     file.read_to_end(&mut bytes).map_err(failed)?;
-    let unusable = || {
-        content_error(
-            FileKind::Key,
-            path,
-            &"the file contains no usable private key",
-        )
-    };
+
     let text = pem_text(bytes);
     let key = PrivateKeyDer::from_pem_slice(&text).map_err(|error| TlsError::Content {
         what: FileKind::Key,
         path: path.to_owned(),
         detail: explain_pem(&error, &text, "private key"),
     })?;
+
     // Check permissions after parsing, because they matter only if the file is a key.
     if mode & 0o007 != 0 {
         return Err(TlsError::KeyExposed {
@@ -386,11 +391,16 @@ pub(super) fn load_key(
             mode,
         });
     }
+
     CertifiedKey::from_der(certificates, key, provider).map_err(|error| match error {
         rustls::Error::InconsistentKeys(_) => TlsError::KeyMismatch {
             key: path.to_owned(),
             cert: cert.to_owned(),
         },
-        _ => unusable(),
+        _ => content_error(
+            FileKind::Key,
+            path,
+            &"the file contains no usable private key",
+        ),
     })
 }

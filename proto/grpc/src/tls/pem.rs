@@ -26,6 +26,7 @@ pub fn pem_text(bytes: Vec<u8>) -> Vec<u8> {
         [0, 1..=255, ..] => (&bytes, u16::from_be_bytes),
         _ => return bytes,
     };
+
     let units: Vec<u16> = rest
         .chunks_exact(2)
         .map(|pair| unit([pair[0], pair[1]]))
@@ -68,18 +69,17 @@ pub(super) fn read_pem_items<T: PemObject>(
         path: path.to_owned(),
         source,
     })?);
-    let found = T::pem_slice_iter(&text).collect::<Result<Vec<_>, _>>();
-    found
-        .and_then(|found| {
-            if found.is_empty() {
-                Err(Error::NoItemsFound)
-            } else {
-                Ok(found)
-            }
-        })
-        .map_err(|error| TlsError::Content {
-            what,
-            path: path.to_owned(),
-            detail: explain_pem(&error, &text, kind),
-        })
+
+    let unusable = |error: Error| TlsError::Content {
+        what,
+        path: path.to_owned(),
+        detail: explain_pem(&error, &text, kind),
+    };
+    let items = T::pem_slice_iter(&text)
+        .collect::<Result<Vec<_>, _>>()
+        .map_err(unusable)?;
+    if items.is_empty() {
+        return Err(unusable(Error::NoItemsFound));
+    }
+    Ok(items)
 }

@@ -24,7 +24,7 @@ use x509_parser::prelude::{CertificateRevocationList, FromDer, X509Certificate};
 use super::error::{FileKind, TlsError, content_error};
 use super::origin::RevokedBefore;
 use super::pem::read_pem_items;
-use super::verify::{certificate_info, refused, signatures_by};
+use super::verify::{CertificateInfo, certificate_info, refused, signatures_by};
 
 /// A verifier and the CAs that it covers.
 type VerifierAndCas<'k> = (Arc<dyn ClientCertVerifier>, Vec<&'k CertificateDer<'k>>);
@@ -52,6 +52,7 @@ pub(super) fn verifier<'k>(
     let Some(path) = crl else {
         return Ok((Arc::new(verifier), known.to_vec()));
     };
+
     let lists: Vec<CertificateRevocationListDer<'_>> =
         read_pem_items(FileKind::Crl, path, "X509 CRL")?;
     let mut covered = known.to_vec();
@@ -71,6 +72,7 @@ pub(super) fn verifier<'k>(
             detail,
         });
     }
+
     for list in lists {
         if let Ok((_, parsed)) = CertificateRevocationList::from_der(&list) {
             verifier.serials.extend(
@@ -87,17 +89,19 @@ pub(super) fn verifier<'k>(
             .lists
             .push(built.map_err(|e| content_error(FileKind::Crl, path, &e))?);
     }
+
     Ok((Arc::new(verifier), covered))
 }
 
 /// Whether `ca` signed the list. Matching names are not enough, because CAs can share a name.
 fn is_signed_by(list: &[u8], ca: &CertificateDer<'_>, provider: &CryptoProvider) -> bool {
-    let (Ok((_, list)), Ok((_, ca))) = (
-        CertificateRevocationList::from_der(list),
-        X509Certificate::from_der(ca),
-    ) else {
+    let Ok((_, list)) = CertificateRevocationList::from_der(list) else {
         return false;
     };
+    let Ok((_, ca)) = X509Certificate::from_der(ca) else {
+        return false;
+    };
+
     let key = &ca.public_key().subject_public_key.data;
     let signature = &list.signature_value.data;
     list.issuer().as_raw() == ca.subject().as_raw()
@@ -117,6 +121,18 @@ struct RevocationVerifier {
     /// The entries of all lists.
     serials: BTreeSet<Vec<u8>>,
     revoked: Arc<RwLock<RevokedBefore>>,
+}
+
+impl RevocationVerifier {
+    /// Whether the store has revoked the certificate's identity, or the node to which that belongs.
+    fn is_revoked_in_store(&self, facts: &CertificateInfo) -> bool {
+        let revoked = self.revoked.read().unwrap_or_else(PoisonError::into_inner);
+        let node = facts.identity.node();
+        node.iter()
+            .chain([&facts.identity])
+            .filter_map(|identity| revoked.get(identity))
+            .any(|before| facts.origin.unix_secs < *before)
+    }
 }
 
 /// Whether the error only means that the list is from a different CA, possibly with the same name.
@@ -140,24 +156,18 @@ impl ClientCertVerifier for RevocationVerifier {
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
         let facts = certificate_info(end_entity).map_err(refused)?;
-        let revoked = self.revoked.read().unwrap_or_else(PoisonError::into_inner);
-        let is_revoked = [facts.identity.node(), Some(facts.identity)]
-            .iter()
-            .flatten()
-            .any(|identity| {
-                revoked
-                    .get(identity)
-                    .is_some_and(|before| facts.origin.unix_secs < *before)
-            });
-        drop(revoked);
-        if is_revoked || facts.renews && self.serials.contains(&facts.origin.serial) {
+        let is_origin_listed = facts.renews && self.serials.contains(&facts.origin.serial);
+        if self.is_revoked_in_store(&facts) || is_origin_listed {
             return Err(CertificateError::Revoked.into());
         }
+
+        // The signer has no list, so asking the lists would refuse all of its certificates.
         if self.lists.is_empty() || facts.renews && !intermediates.is_empty() {
             return self
                 .chain
                 .verify_client_cert(end_entity, intermediates, now);
         }
+
         let mut verified = Err(Error::InvalidCertificate(
             CertificateError::UnknownRevocationStatus,
         ));

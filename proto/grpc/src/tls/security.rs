@@ -82,9 +82,11 @@ impl Security {
     /// Warnings about the expiry of this node's certificate and its CA.
     #[must_use]
     pub fn warnings(&self) -> Vec<Warning> {
-        let (Some(material), now) = (self.material(), watch::unix_now()) else {
+        let Some(material) = self.material() else {
             return Vec::new();
         };
+
+        let now = watch::unix_now();
         certificate_warning(&material, now)
             .into_iter()
             .chain(ca_warning(&material, now))

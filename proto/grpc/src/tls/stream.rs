@@ -77,6 +77,7 @@ impl StreamHandle {
             *waker = Some(cx.waker().clone());
         }
         drop(waker);
+
         if self.closed.load(Ordering::SeqCst) {
             return Err(io::Error::new(
                 io::ErrorKind::ConnectionAborted,
@@ -144,6 +145,7 @@ impl AsyncRead for PeerStream {
     ) -> Poll<io::Result<()>> {
         let stream = self.get_mut();
         stream.handle.check(cx)?;
+
         let before = buffer.filled().len();
         let read = match &mut stream.io {
             Io::Plain(io) => Pin::new(io).poll_read(cx, buffer),

@@ -57,6 +57,7 @@ impl ExpectedServer {
         if found.cluster() == self.cluster && found.role() == self.role && name_matches {
             return Ok(());
         }
+
         let name = self.name.as_deref().unwrap_or("*");
         Err(IdentityError::UnexpectedServer {
             wanted: format!("leasehold://{}/{}/{name}", self.cluster, self.role),
@@ -104,6 +105,7 @@ impl CertificateInfo {
         if !self.renews {
             return self.not_before_unix_secs;
         }
+
         self.not_before_unix_secs
             .min(self.origin.unix_secs.saturating_sub(BACKDATE_SECS))
     }
@@ -111,16 +113,17 @@ impl CertificateInfo {
 
 /// The time at which to verify a chain: `now`, or the certificate's start if it is accepted ahead of that.
 fn verification_time(certificate: &CertificateDer<'_>, now: UnixTime) -> UnixTime {
-    match certificate_info(certificate) {
-        Ok(info)
-            if (info.accepted_from_unix_secs()..info.not_before_unix_secs)
-                .contains(&now.as_secs().cast_signed()) =>
-        {
-            UnixTime::since_unix_epoch(Duration::from_secs(
-                info.not_before_unix_secs.unsigned_abs(),
-            ))
-        }
-        _ => now,
+    let Ok(info) = certificate_info(certificate) else {
+        return now;
+    };
+
+    let before_start = info.accepted_from_unix_secs()..info.not_before_unix_secs;
+    if before_start.contains(&now.as_secs().cast_signed()) {
+        UnixTime::since_unix_epoch(Duration::from_secs(
+            info.not_before_unix_secs.unsigned_abs(),
+        ))
+    } else {
+        now
     }
 }
 
@@ -151,6 +154,7 @@ pub fn certificate_info(der: &CertificateDer<'_>) -> Result<CertificateInfo, Ide
     let names = certificate
         .subject_alternative_name()
         .map_err(|e| unreadable(e.to_string()))?;
+
     let names = names
         .iter()
         .flat_map(|extension| &extension.value.general_names);
@@ -167,28 +171,31 @@ pub fn certificate_info(der: &CertificateDer<'_>) -> Result<CertificateInfo, Ide
         _ => None,
     });
     let stated = uris.clone().find_map(Origin::from_uri);
-    let own_origin = || {
-        // Other CAs may not backdate. Too late a time would escape a revocation.
-        let backdated = if certificate.issuer().to_string().contains(CA_NAME) {
-            BACKDATE_SECS
-        } else {
-            0
-        };
-        Origin {
-            serial: certificate.raw_serial().to_vec(),
-            unix_secs: certificate.validity().not_before.timestamp() + backdated,
-        }
-    };
+
     Ok(CertificateInfo {
         hosts: hosts.collect(),
         public_key: certificate.public_key().raw.to_vec(),
         renews: stated.is_some(),
-        origin: stated.unwrap_or_else(own_origin),
+        origin: stated.unwrap_or_else(|| own_origin(&certificate)),
         identity: identity_from_uris(uris)?,
         serial: certificate.raw_serial_as_string(),
         not_before_unix_secs: certificate.validity().not_before.timestamp(),
         not_after_unix_secs: certificate.validity().not_after.timestamp(),
     })
+}
+
+/// The origin of a certificate that states none: its own serial number and time of issue.
+fn own_origin(certificate: &X509Certificate<'_>) -> Origin {
+    // Other CAs may not backdate. Too late a time would escape a revocation.
+    let backdated = if certificate.issuer().to_string().contains(CA_NAME) {
+        BACKDATE_SECS
+    } else {
+        0
+    };
+    Origin {
+        serial: certificate.raw_serial().to_vec(),
+        unix_secs: certificate.validity().not_before.timestamp() + backdated,
+    }
 }
 
 /// Delegates a verifier's signature checks to the rustls verifier in the given field.
@@ -250,6 +257,7 @@ impl ClientCertVerifier for ClientIdentityVerifier {
         let verified = self
             .chain
             .verify_client_cert(end_entity, intermediates, now)?;
+
         let peer = certificate_info(end_entity).map_err(refused)?.identity;
         if peer.cluster() != self.cluster {
             return Err(refused(IdentityError::WrongCluster {
@@ -296,8 +304,10 @@ impl ServerCertVerifier for ServerIdentityVerifier {
             now,
             algorithms,
         )?;
+
         self.chain
             .verify_client_cert(end_entity, intermediates, now)?;
+
         let peer = certificate_info(end_entity).map_err(refused)?.identity;
         self.expected.check(&peer).map_err(refused)?;
         Ok(ServerCertVerified::assertion())

@@ -18,8 +18,19 @@ use super::origin::RevokedBefore;
 /// effect.
 pub(super) const RECHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Identifies one version of a file: device, inode, length, change and modification time.
-pub(super) type Stamp = Option<(u64, u64, u64, i64, i64, i64, i64)>;
+/// Identifies one version of a file. `None` if there is no such file, or its metadata cannot be read.
+pub(super) type Stamp = Option<FileVersion>;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct FileVersion {
+    device: u64,
+    inode: u64,
+    len: u64,
+    /// Seconds and nanoseconds.
+    modified: (i64, i64),
+    /// Seconds and nanoseconds.
+    changed: (i64, i64),
+}
 
 /// A node's certificates, reloaded when their files change.
 #[derive(Debug)]
@@ -98,6 +109,7 @@ impl MutualTls {
                 tracing::warn!(event = "certificates_unusable", %error, "cannot load the changed certificates; continuing with the previous ones")
             }
         }
+
         let mut state = self.lock();
         let now = unix_now();
         let left = state.material.not_after_unix_secs().saturating_sub(now);
@@ -105,16 +117,16 @@ impl MutualTls {
             .iter()
             .filter(|threshold| left <= **threshold)
             .count();
-        if state
+        let is_due = state
             .last_warning
-            .is_none_or(|(at, previous)| at.elapsed() >= WARN_INTERVAL || crossed > previous)
-            && let Some(warning) = certificate_warning(&state.material, now)
-        {
+            .is_none_or(|(at, previous)| at.elapsed() >= WARN_INTERVAL || crossed > previous);
+        if is_due && let Some(warning) = certificate_warning(&state.material, now) {
             // Log reference: This process's certificate expires within 30 days, has expired, or has missed its
             // automatic renewal. Renew it as described in docs/guides/certificates.md.
             tracing::warn!(event = "certificate_expires", cert = %self.files.cert.display(), "{}", warning.text);
             state.last_warning = Some((Instant::now(), crossed));
         }
+
         Arc::clone(&state.material)
     }
 
@@ -135,15 +147,18 @@ impl MutualTls {
         if !has_changed && state.retry_at.is_none_or(|at| Instant::now() < at) {
             return Ok(false);
         }
+
         state.seen = now;
         state.retry_at = None;
         let fresh = match Material::load_with(&self.files, &self.revoked) {
             Err(error @ TlsError::Read { .. }) => {
                 state.retry_at = Some(Instant::now() + RETRY_DELAY);
+                // The error is reported once per change, not on every retry.
                 return if has_changed { Err(error) } else { Ok(false) };
             }
             loaded => loaded?,
         };
+
         if fresh.identity() != state.material.identity() {
             return Err(TlsError::IdentityChanged {
                 path: self.files.cert.clone(),
@@ -151,6 +166,7 @@ impl MutualTls {
                 found: fresh.identity().to_string(),
             });
         }
+
         state.material = Arc::new(fresh);
         Ok(true)
     }
@@ -180,15 +196,13 @@ fn stamps(files: &TlsFiles) -> [Stamp; 4] {
 
 pub(super) fn stamp(path: &Path) -> Stamp {
     let data = std::fs::metadata(path).ok()?;
-    Some((
-        data.dev(),
-        data.ino(),
-        data.len(),
-        data.mtime(),
-        data.mtime_nsec(),
-        data.ctime(),
-        data.ctime_nsec(),
-    ))
+    Some(FileVersion {
+        device: data.dev(),
+        inode: data.ino(),
+        len: data.len(),
+        modified: (data.mtime(), data.mtime_nsec()),
+        changed: (data.ctime(), data.ctime_nsec()),
+    })
 }
 
 #[cfg(test)]
