@@ -90,6 +90,7 @@ impl IdentifyBy {
         if let Some(named) = Self::named(text) {
             return Ok(named);
         }
+
         let (expression, uses) =
             ValueExpression::parse(text, &[]).map_err(IdentifyByError::Syntax)?;
         let inputs = expression.inputs();
@@ -104,6 +105,7 @@ impl IdentifyBy {
         if inputs.is_empty() {
             return Err(IdentifyByError::Constant);
         }
+
         Ok(Self {
             source: Source::Expression(expression),
             inputs,
@@ -167,30 +169,12 @@ impl IdentifyBy {
         if value.is_empty() {
             return None;
         }
-        let mut scope = SmallVec::new();
-        if self.is_per_relay() {
-            scope.extend_from_slice(
-                &relay
-                    .relay_source
-                    .map_or([0; 16], |(address, _)| address.octets()),
-            );
-            let last = levels
-                .iter()
-                .rposition(|level| identifier(level, INTERFACE_ID).is_some())?;
-            for (at, level) in levels[..=last].iter().enumerate() {
-                scope.extend_from_slice(&level.link_address);
-                let codes: &[u16] = if at < last {
-                    &[RELAY_ID, REMOTE_ID, INTERFACE_ID]
-                } else {
-                    &[RELAY_ID, REMOTE_ID]
-                };
-                for code in codes {
-                    let id = identifier(level, *code).unwrap_or_default();
-                    scope.extend_from_slice(&id.len().to_le_bytes()[..2]);
-                    scope.extend_from_slice(id);
-                }
-            }
-        }
+
+        let scope = if self.is_per_relay() {
+            scope_of(relay, &levels)?
+        } else {
+            SmallVec::new()
+        };
         Some(Line { value, scope })
     }
 
@@ -201,7 +185,8 @@ impl IdentifyBy {
         relays: &[RelayFacts<'_>],
         duid: &[u8],
     ) -> Option<Vec<u8>> {
-        let (mut reads_options, mut has_option) = (false, false);
+        let mut reads_options = false;
+        let mut has_option = false;
         for input in &self.inputs {
             if let Input::RelayOption(code) = input {
                 reads_options = true;
@@ -214,6 +199,7 @@ impl IdentifyBy {
         {
             return None;
         }
+
         let options = [
             &CLIENT_ID.to_be_bytes(),
             &u16::try_from(duid.len()).ok()?.to_be_bytes(),
@@ -225,12 +211,42 @@ impl IdentifyBy {
             relays,
             ..Facts::default()
         };
+
         let mut evaluator = Evaluator::new(&facts);
         if !evaluator.has_all_parts(expression) {
             return None;
         }
         evaluator.value_of(expression)
     }
+}
+
+/// Identifies the relays from the server up to the one that added the client's Interface-Id.
+fn scope_of(relay: RelayData<'_>, levels: &[RelayFacts<'_>]) -> Option<SmallVec<[u8; 128]>> {
+    let source = relay
+        .relay_source
+        .map_or([0; 16], |(address, _)| address.octets());
+    let mut scope = SmallVec::new();
+    scope.extend_from_slice(&source);
+
+    let last = levels
+        .iter()
+        .rposition(|level| identifier(level, INTERFACE_ID).is_some())?;
+    for (at, level) in levels[..=last].iter().enumerate() {
+        scope.extend_from_slice(&level.link_address);
+
+        // The last relay's Interface-Id belongs to the line's value, not to its scope.
+        let codes: &[u16] = if at < last {
+            &[RELAY_ID, REMOTE_ID, INTERFACE_ID]
+        } else {
+            &[RELAY_ID, REMOTE_ID]
+        };
+        for code in codes {
+            let id = identifier(level, *code).unwrap_or_default();
+            scope.extend_from_slice(&id.len().to_le_bytes()[..2]);
+            scope.extend_from_slice(id);
+        }
+    }
+    Some(scope)
 }
 
 /// Whether a host's key has a pseudo-DUID, which stands for a value of the link's `identify_by`.

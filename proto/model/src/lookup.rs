@@ -77,6 +77,7 @@ impl AnswerKeys {
             fields[KeyField::LinkLayer as usize] = peer;
             HostKey::new(&fields)
         };
+
         let Some(Line { value, scope }) = line else {
             let is_forged = link.identify_by.is_some() && duid.starts_with(&PSEUDO_DUID_TYPE);
             return (!is_forged).then(|| Self {
@@ -84,6 +85,7 @@ impl AnswerKeys {
                 alias: None,
             });
         };
+
         let mut pseudo_duid =
             [&PSEUDO_DUID_TYPE, &value[..value.len().min(VALUE_LEN_MAX)]].concat();
         if !scope.is_empty() || value.len() > VALUE_LEN_MAX {
@@ -92,6 +94,7 @@ impl AnswerKeys {
                 .as_bytes();
             pseudo_duid.extend(hash);
         }
+
         let has_alias = !scope.is_empty() && value.len() <= HostKey::FIELD_LEN_MAX;
         Some(Self {
             key: key_of(&pseudo_duid, &[], &[]),
@@ -199,6 +202,7 @@ pub fn is_for_same_device(one: &Host, other: &Host) -> bool {
     if one.key == other.key || has_pseudo_duid(&one.key) || has_pseudo_duid(&other.key) {
         return false;
     }
+
     let queries = stored_query(one).zip(stored_query(other));
     queries.is_some_and(|(one, other)| is_same_device(&one, &other))
 }
@@ -240,6 +244,7 @@ pub fn evaluate(query: &v1::HostQuery, expression: &ValueExpression) -> Vec<u8> 
         mac,
         ..Facts::default()
     };
+
     let mut evaluator = Evaluator::new(&facts);
     if !evaluator.has_all_parts(expression) {
         return Vec::new();

@@ -48,11 +48,13 @@ impl Geometry {
             .ok()
             .filter(|b| *b <= 32)
             .ok_or(GeometryError::RangeBits)?;
+
         let unit_bits = 128 - u32::from(length);
         let host_mask = (1u128 << unit_bits) - 1;
         if first & host_mask != 0 || last & host_mask != 0 {
             return Err(GeometryError::Unaligned);
         }
+
         let span = last.checked_sub(first).ok_or(GeometryError::Reversed)?;
         let last_slot = u64::try_from(span >> unit_bits).map_err(|_| GeometryError::TooLarge)?;
         Ok(Self {
@@ -122,6 +124,7 @@ impl Geometry {
         if prefix.len_bits() != self.length_bits {
             return None;
         }
+
         let offset = prefix.bits().checked_sub(self.first)?;
         let slot = u64::try_from(offset >> (128 - u32::from(self.length_bits))).ok()?;
         (slot <= self.last_slot).then_some(slot)
@@ -155,6 +158,7 @@ impl Geometry {
         if index > self.last_range_index() {
             return None;
         }
+
         let first = index << self.range_bits;
         let last = first + ((1u64 << self.range_bits) - 1);
         Some((first, last.min(self.last_slot)))
@@ -175,7 +179,8 @@ impl Geometry {
     /// The first and last slot that overlap the addresses `first..=last`, if any do.
     #[must_use]
     pub fn slots_between(&self, first: u128, last: u128) -> Option<(u64, u64)> {
-        let (first, last) = (first.max(self.first), last.min(self.last_bits()));
+        let first = first.max(self.first);
+        let last = last.min(self.last_bits());
         let slot = |bits: u128| {
             u64::try_from((bits - self.first) >> (128 - u32::from(self.length_bits))).ok()
         };
@@ -307,11 +312,10 @@ impl Pool {
             };
             value.map_or(default, |value| value.clamp(min, bounds.1))
         };
+
         let valid = clamp(hint.valid, self.valid, self.valid_bounds);
-        (
-            clamp(hint.preferred, self.preferred, self.preferred_bounds).min(valid),
-            valid,
-        )
+        let preferred = clamp(hint.preferred, self.preferred, self.preferred_bounds);
+        (preferred.min(valid), valid)
     }
 
     /// The range that contains `prefix`, or `None` if it is not in this pool.

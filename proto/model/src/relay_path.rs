@@ -26,6 +26,7 @@ pub fn parse_into(relay: RelayData<'_>, path: &mut Option<RelayPath>) {
         *path = None;
         return;
     }
+
     let RelayPath {
         relay: source,
         link_address,
@@ -46,10 +47,12 @@ pub fn parse_into(relay: RelayData<'_>, path: &mut Option<RelayPath>) {
     ] {
         field.clear();
     }
+
     if let Some((address, _)) = relay.relay_source {
         source.extend_from_slice(&address.octets());
     }
     peer_address.extend_from_slice(&relay.peer_address.octets());
+
     // Inner relays are parsed later, so their values override those of outer ones.
     let mut level = relay.relay_chain;
     while let Some((header, mut options)) = std::mem::take(&mut level).split_at_checked(HEADER_LEN)
@@ -57,6 +60,7 @@ pub fn parse_into(relay: RelayData<'_>, path: &mut Option<RelayPath>) {
         if header[2..18] != [0; 16] {
             header[2..18].clone_into(link_address);
         }
+
         // Only the relay on the client's link knows its link-layer address (RFC 6939 §6).
         link_layer.clear();
         while let Some((code, data)) = take_option(&mut options) {
@@ -81,7 +85,8 @@ pub fn identifiers(relay: RelayData<'_>) -> Vec<(u16, &[u8])> {
 
 /// The options of all levels.
 pub(crate) fn options(chain: &[u8]) -> Vec<(u16, &[u8])> {
-    let (mut level, mut found) = (chain, Vec::new());
+    let mut found = Vec::new();
+    let mut level = chain;
     while let Some(mut options) = std::mem::take(&mut level).get(HEADER_LEN..) {
         while let Some((code, data)) = take_option(&mut options) {
             match code {

@@ -32,8 +32,33 @@ enum EvalError {
 /// Called for each value that a path selects, until it returns true.
 type Visit<'v, 'a> = &'v mut dyn FnMut(&mut Evaluator<'a>, &'a [u8]) -> Result<bool, EvalError>;
 
-/// An evaluated atom's source range, result and compared value.
-type TraceEntry = (Range<usize>, bool, Option<String>);
+/// An atom that was evaluated.
+struct TraceEntry {
+    /// Its position in the source.
+    span: Range<usize>,
+    matched: bool,
+    /// The value that it compared, for display.
+    value: Option<String>,
+}
+
+impl TraceEntry {
+    fn describe(self, source: &str) -> String {
+        let Self {
+            span,
+            matched,
+            value,
+        } = self;
+        let words: Vec<&str> = source
+            .get(span)
+            .unwrap_or_default()
+            .split_whitespace()
+            .collect();
+        let value = value
+            .map(|value| format!(" for {value}"))
+            .unwrap_or_default();
+        format!("`{}` is {matched}{value}", words.join(" "))
+    }
+}
 
 /// Evaluates expressions against one message, with a shared step budget.
 pub struct Evaluator<'a> {
@@ -110,23 +135,12 @@ impl<'a> Evaluator<'a> {
                 Some("the evaluation cost limit was exceeded for this message".to_owned())
             }
         };
-        let describe = |(span, matched, value): TraceEntry| {
-            let test = expression
-                .text
-                .get(span)
-                .unwrap_or_default()
-                .split_whitespace()
-                .collect::<Vec<_>>();
-            let value = value
-                .map(|value| format!(" for {value}"))
-                .unwrap_or_default();
-            format!("`{}` is {matched}{value}", test.join(" "))
-        };
+
         self.trace
             .take()
             .into_iter()
             .flatten()
-            .map(describe)
+            .map(|entry| entry.describe(&expression.text))
             .chain(last)
             .collect()
     }
@@ -149,6 +163,7 @@ impl<'a> Evaluator<'a> {
                 .spend(value.len() / BYTES_PER_STEP + visit(&value))
                 .map(|()| false)
         };
+
         let outcome = match each {
             Some(path) => self.find(path, &mut visit_instance),
             None => visit_instance(self, &[]),
@@ -174,7 +189,11 @@ impl<'a> Evaluator<'a> {
             Test::Atom(atom, span) => {
                 let matched = self.atom(atom)?;
                 if let Some(trace) = &mut self.trace {
-                    trace.push((span.clone(), matched, self.last_value.take()));
+                    trace.push(TraceEntry {
+                        span: span.clone(),
+                        matched,
+                        value: self.last_value.take(),
+                    });
                 }
                 Ok(matched)
             }
@@ -227,13 +246,16 @@ impl<'a> Evaluator<'a> {
             _ => Bytes::Borrowed(&[]),
         };
         self.spend((left.len() + right.len()) / BYTES_PER_STEP)?;
+
         if self.trace.is_some() {
-            self.last_value = Some(format_value(if matches!(value, Value::Constant(_)) {
+            let shown = if matches!(value, Value::Constant(_)) {
                 &right
             } else {
                 &left
-            }));
+            };
+            self.last_value = Some(format_value(shown));
         }
+
         Ok(match with {
             Comparison::Equal(_) => *left == *right,
             Comparison::Unequal(_) => *left != *right,
@@ -267,11 +289,8 @@ impl<'a> Evaluator<'a> {
             }
             Value::Packet(field) => self.packet(*field),
             Value::IfElse(parts) => {
-                let chosen = if self.test(&parts.0)? {
-                    &parts.1
-                } else {
-                    &parts.2
-                };
+                let (test, then, otherwise) = &**parts;
+                let chosen = if self.test(test)? { then } else { otherwise };
                 self.value(chosen, instance)?
             }
             Value::Concat(values) => {
@@ -284,10 +303,8 @@ impl<'a> Evaluator<'a> {
                 Bytes::Owned(all)
             }
             Value::Call(function, values) => {
-                let (first, second) = (
-                    self.value(&values[0], instance)?,
-                    self.value(&values[1], instance)?,
-                );
+                let first = self.value(&values[0], instance)?;
+                let second = self.value(&values[1], instance)?;
                 self.spend(function.cost(first.len(), second.len()) / BYTES_PER_STEP)?;
                 function
                     .apply(first, &second)
@@ -330,6 +347,7 @@ impl<'a> Evaluator<'a> {
                 at.and_then(|at| relays.get(at..=at)).unwrap_or_default()
             }
         };
+
         for level in levels {
             self.spend(1)?;
             let is_found = match path.part {
@@ -354,6 +372,7 @@ impl<'a> Evaluator<'a> {
         let Some((step, deeper)) = steps.split_first() else {
             return self.part(data, part, visit);
         };
+
         let mut rest = data.get(step.skip..).unwrap_or_default();
         while let Some((code, data)) = take_option(&mut rest) {
             self.spend(1)?;

@@ -54,6 +54,7 @@ impl Function {
         if value.is_empty() {
             return Some(value);
         }
+
         let range = match self {
             Self::Substring(start, length) => substring(value.len(), start, length),
             Self::Split(_) if second.is_empty() => Some(0..value.len()),
@@ -91,23 +92,27 @@ impl Function {
                     .flat_map(|byte| separator.iter().copied().chain(digits(*byte)));
                 each.skip(separator.len()).collect()
             }
-            Self::NameText => {
-                let (mut name, mut rest) = (SmallVec::new(), value);
-                while let Some((len @ 1.., tail)) = rest.split_first() {
-                    let Some((label, tail)) = tail.split_at_checked((*len).into()) else {
-                        return Some(SmallVec::new());
-                    };
-                    if !name.is_empty() {
-                        name.push(b'.');
-                    }
-                    name.extend(label.iter().map(u8::to_ascii_lowercase));
-                    rest = tail;
-                }
-                name
-            }
+            Self::NameText => name_text(value),
             Self::NumberText { .. } | Self::Substring(..) | Self::Split(_) => return None,
         })
     }
+}
+
+/// Converts a wire-format domain name to lowercase text. The result is empty if a label is truncated.
+fn name_text(mut rest: &[u8]) -> SmallVec<[u8; 40]> {
+    let mut name = SmallVec::new();
+    while let Some((len @ 1.., tail)) = rest.split_first() {
+        let Some((label, tail)) = tail.split_at_checked((*len).into()) else {
+            return SmallVec::new();
+        };
+
+        if !name.is_empty() {
+            name.push(b'.');
+        }
+        name.extend(label.iter().map(u8::to_ascii_lowercase));
+        rest = tail;
+    }
+    name
 }
 
 /// Percent-encodes all but the unreserved characters (RFC 3986 §2.3).
@@ -132,6 +137,7 @@ pub(super) fn substring(len: usize, start: i32, length: Option<i32>) -> Option<R
     } else {
         Some(abs(start)).filter(|at| *at < len)?
     };
+
     Some(match length {
         None => start..len,
         Some(length @ 0..) => start..len.min(start + abs(length)),

@@ -56,11 +56,12 @@ impl ExpressionIndex {
             fields: Vec::new(),
             unindexed,
         };
+
         for (at, expression) in expressions.enumerate() {
             let required = expression.and_then(|expression| required(&expression.test));
-            if !required
-                .is_some_and(|required| required.iter().all(|equality| index.insert(equality, at)))
-            {
+            let is_indexed = required
+                .is_some_and(|required| required.iter().all(|equality| index.insert(equality, at)));
+            if !is_indexed {
                 index.unindexed.insert(at);
             }
         }
@@ -68,15 +69,12 @@ impl ExpressionIndex {
     }
 
     /// Returns whether there was room for the field.
-    fn insert(
-        &mut self,
-        &Equality {
+    fn insert(&mut self, equality: &Equality<'_>, at: usize) -> bool {
+        let Equality {
             value,
             each,
             constant,
-        }: &Equality<'_>,
-        at: usize,
-    ) -> bool {
+        } = *equality;
         let known = self
             .fields
             .iter()
@@ -85,6 +83,7 @@ impl ExpressionIndex {
         if field == FIELDS_MAX {
             return false;
         }
+
         if known.is_none() {
             self.fields.push(Field {
                 value: value.clone(),
@@ -92,6 +91,7 @@ impl ExpressionIndex {
                 positions: HashMap::new(),
             });
         }
+
         self.fields[field]
             .positions
             .entry(constant.to_vec())
@@ -114,6 +114,8 @@ impl ExpressionIndex {
                 positions.len()
             })
         });
+
+        // Lookups that ran out of steps are incomplete, so they must not rule anything out.
         if outcome.is_err() {
             candidates.0.fill(u64::MAX);
         }
@@ -167,10 +169,13 @@ impl<'e> Equality<'e> {
 fn required(test: &Test) -> Option<Vec<Equality<'_>>> {
     match test {
         Test::Atom(atom, _) => Some(vec![Equality::of(atom)?]),
-        Test::Or(tests) => tests.iter().try_fold(Vec::new(), |mut all, test| {
-            all.extend(required(test)?);
+        Test::Or(tests) => {
+            let mut all = Vec::new();
+            for test in tests {
+                all.extend(required(test)?);
+            }
             Some(all)
-        }),
+        }
         // Any operand would be correct. The last tends to be the most specific.
         Test::And(tests) => tests
             .iter()

@@ -22,6 +22,7 @@ impl Pattern {
         if text.len() > LEN_MAX {
             return Err(format!("longer than {LEN_MAX} bytes"));
         }
+
         // Unicode support depends on build features, but all nodes must accept the same patterns.
         let mut flags = text
             .split("(?")
@@ -30,7 +31,9 @@ impl Pattern {
         if flags.any(|mut flags| flags.any(|flag| flag == 'u')) {
             return Err("the `u` flag is not supported, because patterns match bytes".to_owned());
         }
+
         let syntax = syntax::Config::new().unicode(false).utf8(false);
+
         // Compile the bare pattern first, so that it cannot escape the enclosing group.
         let config = NFA::config()
             .which_captures(WhichCaptures::Implicit)
@@ -41,6 +44,7 @@ impl Pattern {
             .configure(config)
             .build(text)
             .map_err(|e| root_cause(&e))?;
+
         let config = Regex::config()
             .which_captures(WhichCaptures::Implicit)
             .utf8_empty(false)
@@ -51,6 +55,7 @@ impl Pattern {
             .syntax(syntax)
             .configure(config)
             .build(&format!(r"\A(?:{text})\z"));
+
         Ok(Self {
             text: text.to_owned(),
             regex: anchored.map_err(|e| root_cause(&e))?,

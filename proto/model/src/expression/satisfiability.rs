@@ -17,8 +17,30 @@ const CONSTRAINTS_MAX: usize = 64;
 /// No longer value fits within the evaluation budget.
 const ANY_LEN: usize = 1 << 20;
 
-/// A test, its required result and the expression that contains it.
-type Constraint<'e> = (&'e Test, bool, &'e Expression);
+/// A test that must have a given outcome.
+#[derive(Clone, Copy)]
+struct Constraint<'e> {
+    test: &'e Test,
+    outcome: bool,
+    /// The expression that contains the test.
+    expression: &'e Expression,
+}
+
+impl<'e> Constraint<'e> {
+    /// Requires an outcome of a whole expression.
+    fn of(expression: &'e Expression, outcome: bool) -> Self {
+        Self {
+            test: &expression.test,
+            outcome,
+            expression,
+        }
+    }
+
+    /// Requires the same outcome of another test in the same expression.
+    fn with_test(self, test: &'e Test) -> Self {
+        Self { test, ..self }
+    }
+}
 
 impl Expression {
     /// Explains why no message can match, if that is provable. `earlier` has the expression of each preceding class
@@ -29,13 +51,9 @@ impl Expression {
         earlier: &[Option<&Self>],
         excluded: &[&Self],
     ) -> Option<String> {
-        let excluded = excluded.iter().map(|other| (&other.test, false, *other));
-        find_contradiction(
-            std::iter::once((&self.test, true, self))
-                .chain(excluded)
-                .collect(),
-            earlier,
-        )
+        let mut constraints = vec![Constraint::of(self, true)];
+        constraints.extend(excluded.iter().map(|other| Constraint::of(other, false)));
+        find_contradiction(constraints, earlier)
     }
 }
 
@@ -44,36 +62,44 @@ fn find_contradiction<'e>(
     earlier: &[Option<&'e Expression>],
 ) -> Option<String> {
     let mut at = 0;
-    while let Some(constraint @ (test, outcome, expression)) = constraints.get(at).copied() {
+    while let Some(constraint) = constraints.get(at).copied() {
+        let Constraint { test, outcome, .. } = constraint;
         at += 1;
+
         match (test, outcome) {
-            (Test::Not(test), _) => constraints.push((test, !outcome, expression)),
+            (Test::Not(test), _) => constraints.push(Constraint {
+                test,
+                outcome: !outcome,
+                ..constraint
+            }),
             (Test::And(tests), true) | (Test::Or(tests), false) => {
-                constraints.extend(tests.iter().map(|test| (test, outcome, expression)));
+                constraints.extend(tests.iter().map(|test| constraint.with_test(test)));
             }
             (Test::And(tests) | Test::Or(tests), _) => {
-                // Omit `earlier` to keep the cost linear.
+                // One operand with this outcome is enough, so all must be impossible. Omit `earlier`
+                // to keep the cost linear.
                 let reasons: Option<Vec<_>> = tests
                     .iter()
-                    .map(|test| find_contradiction(vec![(test, outcome, expression)], &[]))
+                    .map(|test| find_contradiction(vec![constraint.with_test(test)], &[]))
                     .collect();
                 if let Some(mut reasons) = reasons {
                     return Some(reasons.swap_remove(0));
                 }
             }
             (Test::Atom(atom, _), _) => {
-                if let (Atom::Member(class), true) = (&**atom, outcome && at <= CONSTRAINTS_MAX) {
-                    constraints.extend(
-                        earlier
-                            .get(*class)
-                            .copied()
-                            .flatten()
-                            .map(|other| (&other.test, true, other)),
-                    );
+                // A member of a class also matches that class's expression.
+                if let Atom::Member(class) = &**atom
+                    && outcome
+                    && at <= CONSTRAINTS_MAX
+                    && let Some(other) = earlier.get(*class).copied().flatten()
+                {
+                    constraints.push(Constraint::of(other, true));
                 }
+
                 if let Some(reason) = check_atom(test, atom, outcome) {
                     return Some(format!("{} {reason}", describe(constraint)));
                 }
+
                 if let Some(other) = constraints[..at.min(CONSTRAINTS_MAX)]
                     .iter()
                     .find(|other| excludes(**other, constraint))
@@ -90,7 +116,12 @@ fn find_contradiction<'e>(
     None
 }
 
-fn describe((test, outcome, expression): Constraint<'_>) -> String {
+fn describe(constraint: Constraint<'_>) -> String {
+    let Constraint {
+        test,
+        outcome,
+        expression,
+    } = constraint;
     let text = if let Test::Atom(_, place) = test {
         expression.text.get(place.clone())
     } else {
@@ -113,6 +144,7 @@ fn equation(atom: &Atom, outcome: bool) -> Option<(&Value, &[u8])> {
     else {
         return None;
     };
+
     match (value, other) {
         (Value::Constant(constant), value) | (value, Value::Constant(constant)) => {
             Some((value, constant))
@@ -126,17 +158,20 @@ const fn has_wildcard(atom: &Atom) -> bool {
 }
 
 fn excludes(one: Constraint<'_>, other: Constraint<'_>) -> bool {
-    let (Test::Atom(first, _), Test::Atom(second, _)) = (one.0, other.0) else {
+    let (Test::Atom(first, _), Test::Atom(second, _)) = (one.test, other.test) else {
         return false;
     };
+
     match (&**first, &**second) {
-        _ if first == second => one.1 != other.1,
-        (Atom::Known(_), Atom::Known(_)) => one.1 == other.1,
-        (Atom::Link(_), Atom::Link(_)) => one.1 && other.1,
+        _ if first == second => one.outcome != other.outcome,
+        (Atom::Known(_), Atom::Known(_)) => one.outcome == other.outcome,
+        (Atom::Link(_), Atom::Link(_)) => one.outcome && other.outcome,
         _ if has_wildcard(first) || has_wildcard(second) => false,
-        _ => equation(first, one.1)
-            .zip(equation(second, other.1))
-            .is_some_and(|(a, b)| a.0 == b.0 && a.1 != b.1),
+        _ => equation(first, one.outcome)
+            .zip(equation(second, other.outcome))
+            .is_some_and(|((value, constant), (other_value, other_constant))| {
+                value == other_value && constant != other_constant
+            }),
     }
 }
 
@@ -156,11 +191,19 @@ fn check_atom(test: &Test, atom: &Atom, outcome: bool) -> Option<String> {
         let found = Evaluator::new(&Facts::default()).eval_constant(test);
         return (found != Some(outcome)).then(|| "is false for every message".to_owned());
     }
+
     // A `*` test with no instances is false regardless of the comparison.
     if !outcome && has_wildcard(atom) {
         return None;
     }
+
     let (value, constant) = equation(atom, outcome)?;
+    check_length(atom, value, constant)
+        .or_else(|| check_content(value, constant).map(str::to_owned))
+}
+
+/// Why the value never has the length of the constant with which `atom` compares it.
+fn check_length(atom: &Atom, value: &Value, constant: &[u8]) -> Option<String> {
     let lengths = match (value, atom) {
         (
             Value::Instance,
@@ -171,43 +214,54 @@ fn check_atom(test: &Test, atom: &Atom, outcome: bool) -> Option<String> {
         _ => lengths(value),
     };
     let may_be_empty = !matches!(value, Value::Packet(_));
-    if !(lengths.contains(&constant.len()) || constant.is_empty() && may_be_empty) {
-        let (min, max) = lengths.into_inner();
-        let has = if min == max {
-            min.to_string()
-        } else {
-            format!("at most {max}")
-        };
-        let hint = match (min, max) {
-            (4, 4) => "; write numbers in decimal, without quotes",
-            (16, 16) => "; write addresses without quotes",
-            _ => "",
-        };
-        return Some(format!(
-            "compares values of different lengths ({has} and {} bytes){hint}",
-            constant.len()
-        ));
+    if lengths.contains(&constant.len()) || constant.is_empty() && may_be_empty {
+        return None;
     }
-    let has = |is: fn(&u8) -> bool| constant.iter().any(is);
-    Some(
-        match value {
-            Value::Packet(PacketField::MessageType) if !matches!(constant, [0, 0, 0, kind] if SERVED.contains(kind)) => {
-                "does not match any message type that clients send"
-            }
-            Value::Call(Function::Lowercase | Function::NameText, _) if has(u8::is_ascii_uppercase) => {
-                "compares a lowercase value with uppercase letters"
-            }
-            Value::Call(Function::Uppercase, _) if has(u8::is_ascii_lowercase) => "compares an uppercase value with lowercase letters",
-            Value::Call(Function::Hexstring, values)
-                if matches!(&values[1], Value::Constant(separator) if !separator.iter().any(u8::is_ascii_uppercase))
-                    && has(u8::is_ascii_uppercase) =>
-            {
-                "compares the lowercase output of hexstring() with uppercase letters"
-            }
-            _ => return None,
+
+    let (min, max) = lengths.into_inner();
+    let has = if min == max {
+        min.to_string()
+    } else {
+        format!("at most {max}")
+    };
+    let hint = match (min, max) {
+        (4, 4) => "; write numbers in decimal, without quotes",
+        (16, 16) => "; write addresses without quotes",
+        _ => "",
+    };
+    Some(format!(
+        "compares values of different lengths ({has} and {} bytes){hint}",
+        constant.len()
+    ))
+}
+
+/// Why the value never has the bytes of the constant.
+fn check_content(value: &Value, constant: &[u8]) -> Option<&'static str> {
+    let is_served_type = matches!(constant, [0, 0, 0, kind] if SERVED.contains(kind));
+    let has_uppercase = constant.iter().any(u8::is_ascii_uppercase);
+    let has_lowercase = constant.iter().any(u8::is_ascii_lowercase);
+
+    match value {
+        Value::Packet(PacketField::MessageType) if !is_served_type => {
+            Some("does not match any message type that clients send")
         }
-        .to_owned(),
-    )
+        Value::Call(Function::Lowercase | Function::NameText, _) if has_uppercase => {
+            Some("compares a lowercase value with uppercase letters")
+        }
+        Value::Call(Function::Uppercase, _) if has_lowercase => {
+            Some("compares an uppercase value with lowercase letters")
+        }
+        Value::Call(Function::Hexstring, values)
+            if has_uppercase && is_lowercase_constant(&values[1]) =>
+        {
+            Some("compares the lowercase output of hexstring() with uppercase letters")
+        }
+        _ => None,
+    }
+}
+
+fn is_lowercase_constant(value: &Value) -> bool {
+    matches!(value, Value::Constant(bytes) if !bytes.iter().any(u8::is_ascii_uppercase))
 }
 
 fn is_constant(value: &Value) -> bool {

@@ -16,7 +16,7 @@ pub struct HostIndex<V = ()> {
 
 #[derive(Debug)]
 struct Entry<V> {
-    /// Of the variant. Growing would otherwise cost a cache miss per key.
+    /// The hash of the variant. Without it, growing the table would cost a cache miss per key.
     hash: u32,
     host: Arc<Host>,
     value: V,

@@ -61,21 +61,32 @@ impl HostKey {
     #[must_use]
     pub fn matches(&self, client: &leasehold_proto::types::Duid, hardware: &[u8]) -> Option<bool> {
         let [_, port @ .., link_layer, duid, _, _] = self.fields();
-        let (client, addresses) = (client.as_bytes(), || {
-            self.link_layers().filter_map(|typed| typed.get(2..))
-        });
+        let client = client.as_bytes();
+        let addresses = || self.link_layers().filter_map(|typed| typed.get(2..));
         let is_in_duid = matches!(client, [0, 1 | 3, ..])
             && addresses().any(|address| client.ends_with(address));
+
         let is_machine = if !duid.is_empty() {
             duid == client
         } else if hardware.is_empty() || link_layer.is_empty() {
-            is_in_duid.then_some(true)?
+            if !is_in_duid {
+                return None;
+            }
+            true
         } else {
+            let is_same = addresses().any(|address| address == hardware);
             // A cloned machine shares its DUID with the original. Only relay data can distinguish them.
-            Some(addresses().any(|address| address == hardware))
-                .filter(|is_same| *is_same || !is_in_duid)?
+            if is_in_duid && !is_same {
+                return None;
+            }
+            is_same
         };
-        (!is_machine || port.iter().all(|field| field.is_empty())).then_some(is_machine)
+
+        let has_port = port.iter().any(|field| !field.is_empty());
+        if is_machine && has_port {
+            return None;
+        }
+        Some(is_machine)
     }
 
     /// The host's link-layer addresses, each with its hardware type.
@@ -116,9 +127,10 @@ impl HostKey {
     #[must_use]
     #[inline]
     pub fn iaid(&self) -> Option<u32> {
-        let field = KeyField::Iaid
-            .is_in(self.shape())
-            .then(|| self.fields()[KeyField::Iaid as usize])?;
+        if !KeyField::Iaid.is_in(self.shape()) {
+            return None;
+        }
+        let field = self.fields()[KeyField::Iaid as usize];
         field.try_into().ok().map(u32::from_be_bytes)
     }
 

@@ -53,11 +53,10 @@ pub struct HostSettings {
 
 impl HostSettings {
     pub(super) fn lifetimes_from_wire(preferred_secs: u32, valid_secs: u32) -> LifetimeHint {
-        let [preferred, valid] =
-            [preferred_secs, valid_secs].map(|secs| (secs != 0).then(|| Lifetime::from_wire(secs)));
+        let lifetime = |secs: u32| (secs != 0).then(|| Lifetime::from_wire(secs));
         LifetimeHint {
-            preferred,
-            valid,
+            preferred: lifetime(preferred_secs),
+            valid: lifetime(valid_secs),
             is_limit: false,
         }
     }
@@ -90,6 +89,7 @@ impl Host {
             options,
             ..
         } = self.settings();
+
         if options.needs_fifth_release() {
             return FrontendLevel::FIFTH;
         }
@@ -141,13 +141,8 @@ impl Host {
     /// Its `hostname` in lower case and without the trailing dot, if it has one.
     #[must_use]
     pub fn hostname(&self) -> Option<String> {
-        Some(
-            self.settings()
-                .hostname
-                .trim_end_matches('.')
-                .to_ascii_lowercase(),
-        )
-        .filter(|name| !name.is_empty())
+        let name = self.settings().hostname.trim_end_matches('.');
+        (!name.is_empty()).then(|| name.to_ascii_lowercase())
     }
 
     #[must_use]
@@ -178,10 +173,9 @@ impl Host {
             answer: raw.answer.clone(),
             resolved: resolved.len(),
         };
-        let (iaid, other_link_layers) = (
-            raw.iaid.map(u32::to_be_bytes),
-            raw.other_link_layers.concat(),
-        );
+
+        let iaid = raw.iaid.map(u32::to_be_bytes);
+        let other_link_layers = raw.other_link_layers.concat();
         let fields: KeyFields<'_> = [
             link.as_bytes(),
             &raw.interface_id,
@@ -258,6 +252,7 @@ impl From<&Host> for v1::Host {
             duid,
             ..,
         ] = host.key.fields().map(<[u8]>::to_vec);
+
         Self {
             name: host.name.to_string(),
             link: host.key.link().to_owned(),

@@ -38,6 +38,8 @@ impl Reservation {
         let (Access::Only(duid), Some(lease)) = (&self.access, &self.lease) else {
             return false;
         };
+
+        // An interface identifier that is derived from a MAC address has ff:fe in the middle.
         matches!(interface.to_be_bytes(), [_, _, _, 0xff, 0xfe, ..])
             && self.host.as_ref().is_some_and(HostKey::is_port)
             && lease.binding.duid == *duid

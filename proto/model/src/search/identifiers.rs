@@ -111,6 +111,7 @@ impl Identifiers {
         };
         let path = relay.and_then(relay_path::parse).unwrap_or_else(direct);
         let mut all = Self::of_sender(duid, &path, interface);
+
         for (code, value) in relay
             .iter()
             .flat_map(|relay| relay_path::options(relay.relay_chain))
@@ -143,6 +144,7 @@ impl Identifiers {
         for typed in host.key.link_layers() {
             all.add(Field::Mac, typed.get(2..).unwrap_or_default());
         }
+
         match host
             .answer()
             .and_then(|answer| v1::HostQuery::decode(&answer.query[..]).ok())
@@ -150,6 +152,7 @@ impl Identifiers {
             Some(query) => all = Self::of_query(&query),
             None => all.add_duid(duid),
         }
+
         all.add_port(interface_id, remote_id, subscriber_id);
         all.add_name(Field::Host, &host.name);
         all.add_name(Field::Name, &host.settings().hostname);
@@ -209,6 +212,7 @@ impl Identifiers {
                 all.add(Field::Mac, &[a ^ 2, b, c, d, e, f]);
             }
         }
+
         all.add_duid(duid);
         all.add(Field::PeerAddress, &path.peer_address);
         all.add(Field::Relay, &path.relay);

@@ -30,6 +30,13 @@ struct Value {
     bytes: Vec<u8>,
 }
 
+/// How much of a value the text matches.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Extent {
+    Part,
+    Whole,
+}
+
 /// How a record matched. Better matches sort first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Match {
@@ -51,6 +58,7 @@ impl Needle {
     #[must_use]
     pub fn new(text: &str) -> Self {
         let text = text.trim();
+
         // Accept forms such as `[fe80::1%eth0]:546` and `fe80::1/64`.
         let bare = text
             .strip_prefix('[')
@@ -64,6 +72,7 @@ impl Needle {
             .ok()
             .or(address.map(|address| Prefix::address(address.to_bits())));
         let address = prefix.filter(|prefix| prefix.is_address());
+
         Self {
             value: Value::new(text),
             remote_id: text
@@ -116,6 +125,7 @@ impl Needle {
             self.bytes(),
             &self.address[..],
         ];
+
         // The bytes may be a Remote-Id with its enterprise number.
         if self.only.is_none()
             && let Some(id) = self.bytes().get(4..)
@@ -127,6 +137,7 @@ impl Needle {
                 .iter()
                 .flat_map(|(_, id)| [id.text.as_bytes(), &id.bytes[..]]),
         );
+
         terms.retain(|term| !term.is_empty());
         terms.dedup();
         terms
@@ -140,7 +151,7 @@ impl Needle {
         candidates
             .filter_map(|(by, value)| {
                 Some(Match {
-                    is_partial: !self.compare(by, value)?,
+                    is_partial: self.compare(by, value)? == Extent::Part,
                     by,
                 })
             })
@@ -156,7 +167,7 @@ impl Needle {
     /// Whether the text names this value of a field.
     #[must_use]
     pub fn equals(&self, field: Field, value: &[u8]) -> bool {
-        self.compare(field, value) == Some(true)
+        self.compare(field, value) == Some(Extent::Whole)
     }
 
     /// The first identifier of this kind that contains the text.
@@ -172,10 +183,10 @@ impl Needle {
         self.text().trim_end_matches('.').as_bytes()
     }
 
-    fn compare(&self, field: Field, value: &[u8]) -> Option<bool> {
+    fn compare(&self, field: Field, value: &[u8]) -> Option<Extent> {
         match field {
             Field::Address | Field::PeerAddress | Field::Relay => {
-                (self.address == value).then_some(true)
+                (self.address == value).then_some(Extent::Whole)
             }
             Field::Mac | Field::Duid => self.value.compare_bytes(value),
             Field::Host | Field::Name | Field::Link => {
@@ -198,7 +209,7 @@ impl Needle {
                     .max(numbered)
             }
             Field::RelayOptions if self.bytes().len() < RELAY_DATA_LEN_MIN => None,
-            Field::RelayOptions => self.value.compare_bytes(value).and(Some(false)),
+            Field::RelayOptions => self.value.compare_bytes(value).and(Some(Extent::Part)),
         }
     }
 }
@@ -211,11 +222,11 @@ impl Value {
         }
     }
 
-    fn compare_bytes(&self, value: &[u8]) -> Option<bool> {
+    fn compare_bytes(&self, value: &[u8]) -> Option<Extent> {
         compare(value, &self.bytes, |one, other| one == other)
     }
 
-    fn compare(&self, value: &[u8]) -> Option<bool> {
+    fn compare(&self, value: &[u8]) -> Option<Extent> {
         compare(value, self.text.as_bytes(), <[u8]>::eq_ignore_ascii_case)
             .max(self.compare_bytes(value))
     }
@@ -228,6 +239,7 @@ fn decode(text: &str) -> Option<Vec<u8>> {
         .iter()
         .find_map(|word| text.strip_prefix(word))
         .unwrap_or(text);
+
     if text.starts_with(['"', '\\']) {
         let quoted = if text.starts_with('"') {
             text.to_owned()
@@ -239,16 +251,16 @@ fn decode(text: &str) -> Option<Vec<u8>> {
     parse_hex(text.trim_matches(['[', ']']))
 }
 
-/// Returns `Some(true)` for an exact match and `Some(false)` for a partial one.
-fn compare(value: &[u8], wanted: &[u8], is_equal: impl Fn(&[u8], &[u8]) -> bool) -> Option<bool> {
+fn compare(value: &[u8], wanted: &[u8], is_equal: impl Fn(&[u8], &[u8]) -> bool) -> Option<Extent> {
     if is_equal(value, wanted) {
-        return (!value.is_empty()).then_some(true);
+        return (!value.is_empty()).then_some(Extent::Whole);
     }
-    (wanted.len() >= PART_LEN_MIN
+
+    let is_part = wanted.len() >= PART_LEN_MIN
         && value
             .windows(wanted.len())
-            .any(|part| is_equal(part, wanted)))
-    .then_some(false)
+            .any(|part| is_equal(part, wanted));
+    is_part.then_some(Extent::Part)
 }
 
 #[cfg(test)]

@@ -60,6 +60,7 @@ impl<'t> Cursor<'t> {
         } else {
             self.rest().starts_with(token)
         };
+
         if is_next {
             self.advance(token.len());
         }
@@ -120,6 +121,7 @@ impl<'t> Cursor<'t> {
         let Some(inside) = self.rest().strip_prefix('\'') else {
             return Err(self.expected("a string in single quotes"));
         };
+
         let (text, _) = inside
             .split_once('\'')
             .ok_or_else(|| self.error("unterminated string"))?;
@@ -129,32 +131,34 @@ impl<'t> Cursor<'t> {
 
     /// Consumes a string, hex, address or number literal, if one is next.
     pub(super) fn literal(&mut self) -> Result<Option<Vec<u8>>, ParseError> {
-        let (word, address) = (
-            self.word(),
-            self.peek_while(|c| c.is_ascii_hexdigit() || c == ':' || c == '.'),
-        );
-        Ok(Some(if self.rest().starts_with('\'') {
-            self.quoted()?.as_bytes().to_vec()
-        } else if let Some(digits) = word.strip_prefix("0x").or_else(|| word.strip_prefix("0X")) {
-            self.take(word, hex(digits), "hexadecimal digits after 0x")?
-        } else if address.contains(':')
-            || address.contains('.') && word.starts_with(|c: char| c.is_ascii_digit())
-        {
-            match self.take(
-                address,
-                address.parse().ok(),
-                "an IP address (write a hardware address as 0x525400123456)",
-            )? {
-                IpAddr::V4(address) => address.octets().to_vec(),
-                IpAddr::V6(address) => address.octets().to_vec(),
-            }
-        } else if word.starts_with(|c: char| c.is_ascii_digit() || c == '-') {
-            self.number::<u32>("a number from 0 to 4294967295")?
-                .to_be_bytes()
-                .to_vec()
-        } else {
-            return Ok(None);
-        }))
+        if self.rest().starts_with('\'') {
+            return Ok(Some(self.quoted()?.as_bytes().to_vec()));
+        }
+
+        let word = self.word();
+        if let Some(digits) = word.strip_prefix("0x").or_else(|| word.strip_prefix("0X")) {
+            return self
+                .take(word, hex(digits), "hexadecimal digits after 0x")
+                .map(Some);
+        }
+
+        let address = self.peek_while(|c| c.is_ascii_hexdigit() || c == ':' || c == '.');
+        let starts_with_digit = word.starts_with(|c: char| c.is_ascii_digit());
+        if address.contains(':') || address.contains('.') && starts_with_digit {
+            let what = "an IP address (write a hardware address as 0x525400123456)";
+            return Ok(Some(
+                match self.take(address, address.parse().ok(), what)? {
+                    IpAddr::V4(address) => address.octets().to_vec(),
+                    IpAddr::V6(address) => address.octets().to_vec(),
+                },
+            ));
+        }
+
+        if starts_with_digit || word.starts_with('-') {
+            let number = self.number::<u32>("a number from 0 to 4294967295")?;
+            return Ok(Some(number.to_be_bytes().to_vec()));
+        }
+        Ok(None)
     }
 
     pub(super) fn expected(&self, what: &str) -> ParseError {
@@ -186,6 +190,7 @@ fn hex(digits: &str) -> Option<Vec<u8>> {
     if digits.is_empty() {
         return None;
     }
+
     let digits: Vec<u32> = digits
         .chars()
         .map(|digit| digit.to_digit(16))

@@ -31,40 +31,22 @@ const OPTION_ACCESSORS: [(&str, Accessor); 4] = [
 
 /// Parses a field accessor, if one is next.
 pub(super) fn field(c: &mut Cursor<'_>) -> Result<Option<Field>, ParseError> {
-    let path_to = |code, part| Path {
-        root: Root::Message,
-        steps: vec![Step::first(code)],
-        part,
-    };
-    let (word, start) = (c.word(), *c);
+    let word = c.word();
+    let start = *c;
     c.eat(word);
+
     let value = match word {
         "option" => {
-            return options(
-                c,
-                Path {
-                    root: Root::Message,
-                    steps: Vec::new(),
-                    part: Part::Data,
-                },
-            )
-            .map(Some);
+            let path = Path {
+                root: Root::Message,
+                steps: Vec::new(),
+                part: Part::Data,
+            };
+            return options(c, path).map(Some);
         }
         "relay6" => return relay(c).map(Some),
-        "vendor" | "vendor-class" => {
-            return vendor(
-                c,
-                path_to(
-                    if word == "vendor" {
-                        VENDOR_OPTS
-                    } else {
-                        VENDOR_CLASS
-                    },
-                    Part::Data,
-                ),
-            )
-            .map(Some);
-        }
+        "vendor" => return vendor(c, path_to(VENDOR_OPTS, Part::Data)).map(Some),
+        "vendor-class" => return vendor(c, path_to(VENDOR_CLASS, Part::Data)).map(Some),
         "user-class" => return items(c, path_to(USER_CLASS, Part::Data), 0).map(Some),
         "fqdn" => Value::call(
             Function::NameText,
@@ -112,6 +94,15 @@ pub(super) fn field(c: &mut Cursor<'_>) -> Result<Option<Field>, ParseError> {
     Ok(Some(Field::Value(value)))
 }
 
+/// The path to a part of the message's first option with this code.
+fn path_to(code: u16, part: Part) -> Path {
+    Path {
+        root: Root::Message,
+        steps: vec![Step::first(code)],
+        part,
+    }
+}
+
 /// Reads `[NUMBER]`, or `[*]` as `None`.
 fn index_or_wildcard<T: std::str::FromStr>(
     c: &mut Cursor<'_>,
@@ -137,6 +128,7 @@ fn relay(c: &mut Cursor<'_>) -> Result<Field, ParseError> {
         steps: Vec::new(),
         part: Part::Data,
     };
+
     match c.field(&[
         ("option", Accessor::Option),
         ("linkaddr", Accessor::Part(Part::LinkAddress)),
@@ -155,6 +147,7 @@ fn vendor(c: &mut Cursor<'_>, mut path: Path) -> Result<Field, ParseError> {
         let part = c.field(&[("enterprise", Part::Enterprise)])?;
         return Ok(Field::Value(Value::Path(Path { part, ..path })));
     }
+
     path.steps[0].enterprise =
         index_or_wildcard(c, "an enterprise number")?.filter(|number| *number != 0);
     if path.steps[0].code == VENDOR_CLASS {
@@ -170,6 +163,7 @@ fn items(c: &mut Cursor<'_>, path: Path, skip: usize) -> Result<Field, ParseErro
     if c.field(&[("data", false), ("exists", true)])? {
         return Ok(Field::Exists(Atom::Exists(path)));
     }
+
     let index = if c.rest().starts_with('[') {
         index_or_wildcard(c, "a number from 0 to 255")?
     } else {
@@ -184,20 +178,15 @@ fn items(c: &mut Cursor<'_>, path: Path, skip: usize) -> Result<Field, ParseErro
 /// Reads what follows the word `option`.
 fn options(c: &mut Cursor<'_>, mut path: Path) -> Result<Field, ParseError> {
     loop {
-        // Only these options contain sub-options from the standard DHCPv6 code space.
-        let is_standard = |steps: &[Step]| {
-            steps
-                .iter()
-                .all(|step| matches!(step.code, 3..=5 | 25 | 26 | 66))
-        };
         let skip = match path.steps.split_last() {
-            Some((outer, above)) if is_standard(above) => names::suboption_offset(outer.code)
-                .ok_or_else(|| {
+            Some((outer, above)) if uses_standard_codes(above) => {
+                names::suboption_offset(outer.code).ok_or_else(|| {
                     c.error(format!(
                         "option {} has no sub-options; use substring() to extract part of it",
                         outer.code
                     ))
-                })?,
+                })?
+            }
             _ => 0,
         };
         if path.steps.len() == STEPS_MAX {
@@ -205,7 +194,8 @@ fn options(c: &mut Cursor<'_>, mut path: Path) -> Result<Field, ParseError> {
                 "options are nested more than {STEPS_MAX} levels deep"
             )));
         }
-        let is_standard = is_standard(&path.steps);
+
+        let is_standard = uses_standard_codes(&path.steps);
         let code = code(c, is_standard)?;
         let is_wildcard = c.eat("[");
         if is_wildcard {
@@ -218,6 +208,7 @@ fn options(c: &mut Cursor<'_>, mut path: Path) -> Result<Field, ParseError> {
             enterprise: None,
             is_wildcard,
         });
+
         let before = *c;
         match c.field(&OPTION_ACCESSORS)? {
             Accessor::Option => {}
@@ -233,6 +224,13 @@ fn options(c: &mut Cursor<'_>, mut path: Path) -> Result<Field, ParseError> {
             _ => return Ok(Field::Value(Value::Path(path))),
         }
     }
+}
+
+/// Whether the options inside these nested ones have standard DHCPv6 codes. Other options define their own codes.
+fn uses_standard_codes(steps: &[Step]) -> bool {
+    steps
+        .iter()
+        .all(|step| matches!(step.code, 3..=5 | 25 | 26 | 66))
 }
 
 fn code(c: &mut Cursor<'_>, has_names: bool) -> Result<u16, ParseError> {

@@ -100,6 +100,7 @@ fn parse_all<T>(
             .c
             .error(format!("the expression exceeds {LEN_MAX} bytes")));
     }
+
     let parsed = rule(&mut parser)?;
     if !parser.c.rest().is_empty() {
         return Err(parser.c.expected(end));
@@ -143,6 +144,7 @@ impl Parser<'_> {
         if !keywords.contains(&self.c.word()) {
             return Ok(first);
         }
+
         let mut tests = vec![self.as_test(first)?];
         while keywords.iter().any(|word| self.c.eat(word)) {
             tests.push(self.test(rule)?);
@@ -174,6 +176,7 @@ impl Parser<'_> {
                 .c
                 .error(format!("the expression has more than {SIZE_MAX} terms")));
         }
+
         self.depth += 1;
         let node = rule(self);
         self.depth -= 1;
@@ -183,6 +186,7 @@ impl Parser<'_> {
     fn comparison(&mut self) -> ParseResult<Node> {
         let start = self.c;
         let left = self.sum()?;
+
         let orders = [
             ("<=", [Less, Equal]),
             (">=", [Greater, Equal]),
@@ -207,7 +211,9 @@ impl Parser<'_> {
         } else {
             return Ok(left);
         };
-        Ok(self.atom(compare(as_value(left, start)?, with, start)?, start))
+
+        let atom = compare(as_value(left, start)?, with, start)?;
+        Ok(self.atom(atom, start))
     }
 
     fn atom(&self, atom: Atom, start: Cursor<'_>) -> Node {
@@ -220,6 +226,7 @@ impl Parser<'_> {
         if !self.c.rest().starts_with('+') {
             return Ok(first);
         }
+
         let mut values = vec![as_value(first, start)?];
         while self.c.eat("+") {
             values.push(self.value(|parser| parser.nested(Self::primary))?);
@@ -228,7 +235,9 @@ impl Parser<'_> {
     }
 
     fn primary(&mut self) -> ParseResult<Node> {
-        let (start, word) = (self.c, self.c.word());
+        let start = self.c;
+        let word = self.c.word();
+
         if self.c.eat("(") {
             let inside = self.disjunction()?;
             return self.c.expect(")").map(|()| inside);
@@ -239,6 +248,7 @@ impl Parser<'_> {
         if let Some(is_known) = self.c.one_of(&[("known", true), ("unknown", false)]) {
             return Ok(self.atom(Atom::Known(is_known), start));
         }
+
         self.uses.mac |= word == "mac";
         match fields::field(&mut self.c)? {
             Some(Field::Value(value)) => return Ok(Node::Value(value)),
@@ -248,12 +258,14 @@ impl Parser<'_> {
             }
             None => {}
         }
+
         if !KEYWORDS.split(' ').any(|known| known == word) && word != "sifelse" {
             let suggestion = did_you_mean(word, KEYWORDS.split(' '));
             return Err(start.error(format!(
                 "unknown keyword `{word}` (strings need single quotes){suggestion}"
             )));
         }
+
         self.c.eat(word);
         self.c.expect("(")?;
         if matches!(word, "member" | "link" | "pool" | "match") {
@@ -293,6 +305,7 @@ impl Parser<'_> {
             self.uses.classes.push(at);
             return Ok(Atom::Member(at));
         }
+
         match (name, name.strip_prefix("VENDOR_CLASS_")) {
             ("ALL", _) => Ok(Atom::Always),
             ("KNOWN" | "UNKNOWN", _) => Ok(Atom::Known(name == "KNOWN")),
@@ -339,6 +352,7 @@ impl Parser<'_> {
                 self.next_value()?,
             ))));
         }
+
         let first = self.value(Self::disjunction)?;
         let function = match word {
             "concat" => return Ok(Value::Concat(vec![first, self.next_value()?])),
@@ -396,6 +410,7 @@ fn as_value(node: Node, start: Cursor<'_>) -> ParseResult<Value> {
     }
 }
 
+/// Builds a comparison. One with a `[*]` path is true if it holds for any value on that path.
 fn compare(mut value: Value, mut with: Comparison, start: Cursor<'_>) -> ParseResult<Atom> {
     let mut wildcards = Vec::new();
     extract_wildcards(&mut value, &mut wildcards);
@@ -404,6 +419,7 @@ fn compare(mut value: Value, mut with: Comparison, start: Cursor<'_>) -> ParseRe
     {
         extract_wildcards(other, &mut wildcards);
     }
+
     wildcards.dedup();
     if wildcards.len() > 1 {
         return Err(start.error("a comparison cannot contain two different `[*]` values"));

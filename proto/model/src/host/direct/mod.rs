@@ -44,6 +44,8 @@ impl Host {
             resolved,
             ..
         } = self.settings();
+
+        // Only prost writes the fields that the code below leaves out.
         if self.frontend_level() > FrontendLevel::SECOND
             || *resolved > 0
             || !description.is_empty()
@@ -51,6 +53,7 @@ impl Host {
         {
             return out.0.extend(v1::Host::from(self).encode_to_vec());
         }
+
         let [
             link,
             interface_id,
@@ -77,6 +80,7 @@ impl Host {
         for (field, value) in (1..).zip(values).filter(|(_, value)| !value.is_empty()) {
             out.bytes(field, value);
         }
+
         for prefix in self.fixed.iter() {
             out.prefix(9, *prefix);
         }
@@ -92,14 +96,15 @@ impl Host {
 
     /// Decodes a stored [`v1::Host`].
     pub fn decode(bytes: &[u8]) -> Result<Self, ConvertError> {
-        Self::decode_fast(bytes).map_or_else(
-            || Self::try_from(&decode_with_prost::<v1::Host>(bytes, "host")?),
-            Ok,
-        )
+        match Self::decode_fast(bytes) {
+            Some(host) => Ok(host),
+            None => Self::try_from(&decode_with_prost::<v1::Host>(bytes, "host")?),
+        }
     }
 
     fn decode_fast(bytes: &[u8]) -> Option<Self> {
-        let (mut reader, text) = (Reader(bytes), |bytes| str::from_utf8(bytes).ok());
+        let text = |bytes| str::from_utf8(bytes).ok();
+        let mut reader = Reader(bytes);
         let [
             name,
             duid,
@@ -114,10 +119,12 @@ impl Host {
             .then(|| v1::DhcpOptions::decode(options))
             .transpose()
             .ok()?;
+
         let mut fixed = SmallVec::<[Prefix; 4]>::new();
         while Reader(reader.0).bytes(9).is_some() {
             fixed.push(reader.prefix(9)?);
         }
+
         let mut settings = HostSettings {
             options: stored_options(options.as_ref()),
             hostname: text(reader.bytes(10).unwrap_or_default())?.to_owned(),
@@ -135,6 +142,7 @@ impl Host {
         }
         settings.classes.shrink_to_fit();
         reader.end(())?;
+
         let fields = [
             text(link)?.as_bytes(),
             interface_id,
@@ -172,16 +180,19 @@ impl Reservation {
         if holder.is_some() {
             return out.0.extend(v1::Reservation::from(self).encode_to_vec());
         }
+
         out.prefix(1, *prefix);
         if let Some(key) = host {
             out.bytes(2, key.as_bytes());
         }
+
         match access {
             Access::Nobody => {}
             Access::Open => out.number(3, true),
             Access::Only(duid) => out.bytes(4, duid.as_bytes()),
             Access::Paused(duid) => out.bytes(5, duid.as_bytes()),
         }
+
         out.number(6, since.0);
         let (autonomy_ms, valid_secs) = bounds.to_wire();
         out.number(7, autonomy_ms);
@@ -194,15 +205,16 @@ impl Reservation {
 
     /// Decodes and validates a [`v1::Reservation`].
     pub fn decode(bytes: &[u8]) -> Result<Self, ConvertError> {
-        Self::decode_fast(bytes).map_or_else(
-            || Self::try_from(&decode_with_prost::<v1::Reservation>(bytes, "reservation")?),
-            Ok,
-        )
+        match Self::decode_fast(bytes) {
+            Some(reservation) => Ok(reservation),
+            None => Self::try_from(&decode_with_prost::<v1::Reservation>(bytes, "reservation")?),
+        }
     }
 
     fn decode_fast(bytes: &[u8]) -> Option<Self> {
         /// Field 3 with the value `true`.
         const OPEN: &[u8] = &[3 << 3, 1];
+
         let mut reader = Reader(bytes);
         let reservation = Self {
             prefix: reader.prefix(1)?,
