@@ -48,6 +48,7 @@ pub fn fill_defaults(wire: &mut v1::Network) {
     if wire.relay_supplied.is_empty() && !wire.no_relay_supplied {
         wire.relay_supplied = RELAY_SUPPLIED.to_vec();
     }
+
     let mut link_lifetimes = BTreeMap::new();
     for link in &wire.links {
         link_lifetimes
@@ -59,6 +60,7 @@ pub fn fill_defaults(wire: &mut v1::Network) {
         inherit_lifetimes(pool, [link, wire.lifetimes]);
         fill_pool(pool);
     }
+
     if let Some(auto) = &mut wire.auto {
         set_if_unset(
             &mut auto.shards,
@@ -80,6 +82,7 @@ pub(super) fn keep_range_sizes(wire: &mut v1::Network, active: Option<&v1::Netwo
     for old in active.iter().flat_map(|network| &network.pools) {
         by_link.entry(&old.link).or_default().push(old);
     }
+
     for pool in wire
         .pools
         .iter_mut()
@@ -88,11 +91,13 @@ pub(super) fn keep_range_sizes(wire: &mut v1::Network, active: Option<&v1::Netwo
         let Some(on_link) = by_link.get(pool.link.as_str()) else {
             continue;
         };
+
         let is_compatible = |old: &&v1::Pool| {
             (old.kind, old.length_bits) == (pool.kind, pool.length_bits)
                 && old.first <= pool.last
                 && pool.first <= old.last
         };
+
         // A renamed or merged pool inherits from an old pool that it overlaps.
         let same_name = on_link
             .iter()
@@ -102,6 +107,7 @@ pub(super) fn keep_range_sizes(wire: &mut v1::Network, active: Option<&v1::Netwo
         let Some(old) = same_name.or_else(|| on_link.iter().copied().find(is_compatible)) else {
             continue;
         };
+
         let is_in_order = pool.allocator == i32::from(v1::Allocator::InOrder);
         let last_range =
             |pool, bits| last_slot(pool).map_or(0, |last| last.checked_shr(bits).unwrap_or(0));
@@ -140,6 +146,7 @@ pub fn check_complete(wire: &v1::Network) -> Result<(), Vec<NetworkError>> {
             }
         }));
     };
+
     report(
         Item::Global,
         missing(keys::TIMING, wire.timing.get_or_insert_default()),
@@ -157,6 +164,7 @@ pub fn check_complete(wire: &v1::Network) -> Result<(), Vec<NetworkError>> {
     if let Some(auto) = &mut wire.auto {
         report(Item::Auto, missing(keys::AUTO, auto));
     }
+
     if errors.is_empty() {
         Ok(())
     } else {
@@ -197,6 +205,7 @@ fn fill_pool(pool: &mut v1::Pool) {
     let bounds = pool.lifetimes.unwrap_or_default();
     let clamp =
         |secs: u32, min: u32, max: u32| secs.max(min).min(if max == 0 { u32::MAX } else { max });
+
     if pool.valid_lifetime_secs == 0 {
         let wanted = VALID_SECS.max(pool.preferred_lifetime_secs);
         pool.valid_lifetime_secs = clamp(wanted, bounds.valid_min_secs, bounds.valid_max_secs);
@@ -206,6 +215,7 @@ fn fill_pool(pool: &mut v1::Pool) {
         pool.preferred_lifetime_secs =
             clamp(wanted, bounds.preferred_min_secs, bounds.preferred_max_secs);
     }
+
     set_if_unset(
         &mut pool.autonomy_ms,
         if is_prefix {
@@ -215,6 +225,7 @@ fn fill_pool(pool: &mut v1::Pool) {
         },
     );
     fill(keys::POOL, pool);
+
     if pool.mclt_secs == 0 {
         let is_large = !is_prefix && last_slot(pool).is_some_and(|last| last >= LARGE_SLOTS - 1);
         pool.mclt_secs = if is_large && pool.valid_lifetime_secs != u32::MAX {
@@ -223,6 +234,7 @@ fn fill_pool(pool: &mut v1::Pool) {
             MCLT_SCARCE_SECS
         };
     }
+
     if pool.range_bits.is_none()
         && let (Some(last), Ok(kind)) = (last_slot(pool), IaKind::try_from(pool.kind))
     {
@@ -238,11 +250,8 @@ fn fill_pool(pool: &mut v1::Pool) {
 
 fn last_slot(pool: &v1::Pool) -> Option<u64> {
     let (first, last) = convert::pool_bounds(pool).ok()?;
-    Some(
-        Geometry::new(first, last, pool.length_bits, 0)
-            .ok()?
-            .last_slot(),
-    )
+    let geometry = Geometry::new(first, last, pool.length_bits, 0).ok()?;
+    Some(geometry.last_slot())
 }
 
 fn set_if_unset<T: Default + PartialEq>(field: &mut T, value: T) {

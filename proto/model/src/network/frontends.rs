@@ -20,10 +20,12 @@ pub fn add_frontend(network: &mut v1::Network, name: &str) -> bool {
     if is_listed(network, name) {
         return true;
     }
+
     if let Some(auto) = &mut network.auto {
         auto.frontends.push(name.to_owned());
         return true;
     }
+
     for unpaired in network
         .relationships
         .iter_mut()
@@ -50,6 +52,7 @@ pub fn keep_frontends(
         omitted.retain(|name| add_frontend(network, name));
         return omitted;
     };
+
     if let (Some(new), Some(old)) = (&mut network.auto, &active.auto) {
         new.frontends.extend(
             old.frontends
@@ -58,6 +61,7 @@ pub fn keep_frontends(
                 .cloned(),
         );
     }
+
     for new in network
         .relationships
         .iter_mut()
@@ -72,6 +76,7 @@ pub fn keep_frontends(
             .find(|name| omitted.contains(name));
         new.secondary = kept.cloned().unwrap_or_default();
     }
+
     omitted.retain(|name| is_listed(network, name));
     omitted
 }

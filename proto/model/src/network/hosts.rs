@@ -45,6 +45,16 @@ pub fn resolved_hosts(wire: &v1::Network) -> Cow<'_, [v1::Host]> {
     }
 }
 
+fn has_only_first_release_fields(host: &v1::Host) -> bool {
+    let plain = v1::Host {
+        name: host.name.clone(),
+        duid: host.duid.clone(),
+        options: host.options.clone(),
+        ..Default::default()
+    };
+    *host == plain
+}
+
 impl Link {
     /// What identifies the line to which a host's fixed leases belong. `None` if they belong to one client.
     #[must_use]
@@ -53,11 +63,13 @@ impl Link {
         if of_link.is_some() && has_pseudo_duid(&host.key) {
             return of_link.map(Cow::Borrowed);
         }
-        host.identified_by(if KeyField::Link.is_in(host.key.shape()) {
+
+        let inherited = if KeyField::Link.is_in(host.key.shape()) {
             of_link
         } else {
             None
-        })
+        };
+        host.identified_by(inherited)
     }
 }
 
@@ -88,16 +100,7 @@ impl Network {
     pub fn frontend_level(&self) -> FrontendLevel {
         if self.needs_fifth_release() {
             FrontendLevel::FIFTH
-        } else if self
-            .links
-            .iter()
-            .any(|link| link.identify_by.is_some() || link.lookup.is_some())
-            || self.option_scopes().any(Options::needs_fourth_release)
-            || self
-                .hosts
-                .iter()
-                .any(|host| host.frontend_level() == FrontendLevel::FOURTH)
-        {
+        } else if self.needs_fourth_release() {
             FrontendLevel::FOURTH
         } else if self.needs_third_release() {
             FrontendLevel::THIRD
@@ -122,6 +125,17 @@ impl Network {
                 .hosts
                 .iter()
                 .any(|host| host.frontend_level() == FrontendLevel::FIFTH)
+    }
+
+    fn needs_fourth_release(&self) -> bool {
+        self.links
+            .iter()
+            .any(|link| link.identify_by.is_some() || link.lookup.is_some())
+            || self.option_scopes().any(Options::needs_fourth_release)
+            || self
+                .hosts
+                .iter()
+                .any(|host| host.frontend_level() == FrontendLevel::FOURTH)
     }
 
     fn needs_third_release(&self) -> bool {
@@ -159,21 +173,10 @@ impl Network {
     }
 
     fn needs_second_release(&self) -> bool {
-        let plain = |host: &v1::Host| {
-            let v1::Host {
-                name,
-                duid,
-                options,
-                ..
-            } = host.clone();
-            v1::Host {
-                name,
-                duid,
-                options,
-                ..Default::default()
-            }
-        };
-        self.wire.hosts.iter().any(|host| *host != plain(host))
+        self.wire
+            .hosts
+            .iter()
+            .any(|host| !has_only_first_release_fields(host))
             || self.classes.iter().any(|class| {
                 class.tests.is_empty()
                     || class.expression.is_some()
@@ -252,6 +255,7 @@ impl Network {
         } else {
             block.as_slice()
         };
+
         let fitting = bases
             .iter()
             .filter(|base| suffix.last_bits() <= base.last_bits() - base.bits());
@@ -274,6 +278,7 @@ impl Network {
                 !pool.classes.is_empty(),
             )
         })?;
+
         let shards =
             || pools().filter(|shard| configured_name(&shard.name) == configured_name(&pool.name));
         let first = shards().map(|shard| shard.geometry.first_bits()).min()?;
@@ -294,6 +299,7 @@ impl Network {
         if !host.key.is_port() {
             return false;
         }
+
         let is_by_line = |link: &Link| host.identified_by(link.identify_by.as_deref()).is_some();
         match self.link_named(host.key.link()) {
             Some(link) => is_by_line(link),
@@ -350,11 +356,13 @@ impl Network {
             }
             None => self.terms_without_pool(link, prefix, class_hint),
         };
+
         let mut own = host.settings().lifetimes;
         // Session-Timeout can only shorten a lease.
         if host.answer().is_some_and(|answer| answer.radius.is_some()) {
             own.valid.take_if(|valid| *valid >= terms.valid);
         }
+
         terms.valid = own
             .valid
             .unwrap_or(terms.valid.max(own.preferred.unwrap_or(Lifetime::ZERO)));
@@ -371,6 +379,7 @@ impl Network {
             .and_then(|at| self.wire.links.get(*at)?.lifetimes);
         let pool = defaults::default_pool(prefix.kind(), [link_lifetimes, self.wire.lifetimes]);
         let lifetimes = pool.lifetimes.unwrap_or_default();
+
         let clamp = |hint: Option<Lifetime>, secs, min, max| {
             let (min, max) = defaults::lifetime_bounds(secs, min, max);
             hint.map_or(Lifetime::from_wire(secs), |hint| hint.max(min).min(max))

@@ -66,6 +66,7 @@ impl Limits {
         let Some(overrides) = overrides else {
             return self;
         };
+
         let or = |value: Option<u32>, before: u32| match value {
             None => before,
             Some(0) => u32::MAX,

@@ -39,13 +39,8 @@ impl Names {
     /// The domain of partial names, in lower case and without the trailing dot.
     #[must_use]
     pub fn domain(&self) -> Option<String> {
-        Some(
-            self.config
-                .domain
-                .trim_end_matches('.')
-                .to_ascii_lowercase(),
-        )
-        .filter(|domain| !domain.is_empty())
+        let domain = self.config.domain.trim_end_matches('.');
+        (!domain.is_empty()).then(|| domain.to_ascii_lowercase())
     }
 
     /// Whether clients are barred from names that start with this label.
@@ -82,21 +77,23 @@ impl Names {
 /// unchanged. `None` if the result is empty or too long.
 #[must_use]
 pub fn correct_hostname(name: &str) -> Option<String> {
-    let correct = |label: &str| {
-        let parts = label.split(|c: char| !c.is_ascii_alphanumeric() && c != '-');
-        let joined = parts
-            .filter(|part| !part.is_empty())
-            .collect::<Vec<_>>()
-            .join("-");
-        Some(joined.trim_matches('-').to_owned()).filter(|label| !label.is_empty())
-    };
-    let labels: Vec<_> = (name.len() <= NAME_LEN_MAX)
-        .then_some(name)?
-        .split('.')
-        .filter_map(correct)
-        .collect();
+    if name.len() > NAME_LEN_MAX {
+        return None;
+    }
+
+    let labels: Vec<_> = name.split('.').filter_map(correct_label).collect();
     let corrected = labels.join(".") + if name.ends_with('.') { "." } else { "" };
     encode_name(&corrected).is_ok().then_some(corrected)
+}
+
+/// `None` if nothing valid is left of the label.
+fn correct_label(label: &str) -> Option<String> {
+    let parts: Vec<&str> = label
+        .split(|c: char| !c.is_ascii_alphanumeric() && c != '-')
+        .filter(|part| !part.is_empty())
+        .collect();
+    let corrected = parts.join("-").trim_matches('-').to_owned();
+    (!corrected.is_empty()).then_some(corrected)
 }
 
 /// A domain name that is not a host name.

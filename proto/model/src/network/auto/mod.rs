@@ -101,6 +101,7 @@ pub fn expand(
     let Some(auto) = out.auto.take() else {
         return out;
     };
+
     let listed: BTreeSet<&String> = configured
         .relationships
         .iter()
@@ -109,6 +110,7 @@ pub fn expand(
     let mut shard_pools = vec![Vec::new(); auto.shards as usize];
     let active = parts::ActiveParts::new(before, auto.shards);
     out.pools.clear();
+
     for pool in &configured.pools {
         if listed.contains(&pool.name) {
             out.pools.push(pool.clone());
@@ -126,6 +128,7 @@ pub fn expand(
             out.pools.push(part);
         }
     }
+
     let servers: Vec<String> = (0..auto.shards).map(server_name).collect();
     let before: Vec<Option<Partners>> = servers
         .iter()
@@ -170,6 +173,7 @@ pub fn next_step(
     {
         return None;
     }
+
     let mut out = concrete.clone();
     for (name, partners) in servers.iter().zip(after) {
         if let Some(relationship) = out.relationships.iter_mut().find(|r| r.name == *name) {
@@ -207,16 +211,20 @@ fn step_all(
             return before.iter().flatten().cloned().collect();
         }
     }
+
     usable.sort_unstable();
+
     let wanted = balanced(before, &usable);
-    let each = servers.iter().zip(before).zip(wanted);
-    each.map(|((server, before), wanted)| match before {
-        None => wanted,
-        Some(before) => step(before, &wanted, &|frontend| {
-            (candidates.up)(server, frontend)
-        }),
-    })
-    .collect()
+    let mut next = Vec::with_capacity(servers.len());
+    for ((server, before), wanted) in servers.iter().zip(before).zip(wanted) {
+        next.push(match before {
+            None => wanted,
+            Some(before) => step(before, &wanted, &|frontend| {
+                (candidates.up)(server, frontend)
+            }),
+        });
+    }
+    next
 }
 
 /// Moves one step towards `wanted`: adds at most one new partner, and keeps one that is up.
@@ -224,11 +232,13 @@ fn step(before: &Partners, wanted: &Partners, up: &dyn Fn(&str) -> bool) -> Part
     if before.same_frontends(wanted) {
         return wanted.clone();
     }
+
     let anyone_up = before.all().any(|f| up(f));
     let keeps = |next: &Partners| before.all().any(|f| next.has(f) && (up(f) || !anyone_up));
     if keeps(wanted) {
         return wanted.clone();
     }
+
     // Keep a partner that is up as secondary until the new one is up too. If both are up, keep the current secondary.
     let retained = before
         .all()
@@ -238,6 +248,7 @@ fn step(before: &Partners, wanted: &Partners, up: &dyn Fn(&str) -> bool) -> Part
     let Some(incoming) = wanted.all().find(|f| *f != retained) else {
         return before.clone();
     };
+
     let next = Partners {
         primary: incoming.clone(),
         secondary: Some(retained.clone()),
@@ -271,6 +282,7 @@ fn balanced(before: &[Option<Partners>], usable: &[&String]) -> Vec<Partners> {
             })
             .collect();
     }
+
     let secondaries = assign(before.len(), count, &|shard, f| {
         let name = usable[f];
         // By default, servers with the same primary get different secondaries, to spread its load on failover.
@@ -283,6 +295,7 @@ fn balanced(before: &[Option<Partners>], usable: &[&String]) -> Vec<Partners> {
             _ => Some(4),
         }
     });
+
     let pairs = primaries.iter().zip(&secondaries);
     pairs
         .map(|(p, s)| Partners {
@@ -290,6 +303,16 @@ fn balanced(before: &[Option<Partners>], usable: &[&String]) -> Vec<Partners> {
             secondary: Some(usable[*s].clone()),
         })
         .collect()
+}
+
+/// The last move in the cheapest known way to add an item to a bin.
+#[derive(Clone, Copy)]
+struct Move {
+    /// The cost of this move and of those that lead to it.
+    cost: i64,
+    item: usize,
+    /// The bin that the item leaves. `None` for the new item.
+    from: Option<usize>,
 }
 
 /// Assigns each of `items` to one of `bins`. An even distribution comes first, low cost second. Uses one shortest
@@ -302,35 +325,49 @@ fn assign(items: usize, bins: usize, cost: &dyn Fn(usize, usize) -> Option<i64>)
         Some(0) => UNEVEN_COST,
         Some(_) => LOPSIDED_COST,
     };
+
     let mut assigned: Vec<usize> = Vec::with_capacity(items);
     for item in 0..items {
-        // Per bin: the cost of adding an item, the item that would move there, and its source bin.
-        let mut paths: Vec<Option<(i64, usize, Option<usize>)>> = (0..bins)
-            .map(|bin| cost(item, bin).map(|c| (c, item, None)))
+        let mut paths: Vec<Option<Move>> = (0..bins)
+            .map(|bin| {
+                cost(item, bin).map(|cost| Move {
+                    cost,
+                    item,
+                    from: None,
+                })
+            })
             .collect();
+
+        // An item that is already assigned may move on, to make room for one that enters its bin.
         for _ in 0..bins {
             for (moved, from) in assigned.iter().copied().enumerate() {
-                let (Some((base, ..)), Some(now)) = (paths[from], cost(moved, from)) else {
+                let (Some(path), Some(now)) = (paths[from], cost(moved, from)) else {
                     continue;
                 };
                 for to in (0..bins).filter(|to| *to != from) {
                     let Some(c) = cost(moved, to) else { continue };
-                    let total = base - now + c;
-                    if paths[to].is_none_or(|(best, ..)| total < best) {
-                        paths[to] = Some((total, moved, Some(from)));
+                    let total = path.cost - now + c;
+                    if paths[to].is_none_or(|best| total < best.cost) {
+                        paths[to] = Some(Move {
+                            cost: total,
+                            item: moved,
+                            from: Some(from),
+                        });
                     }
                 }
             }
         }
+
+        // Choose the bin that grows, then make the moves that lead to it, from last to first.
         let load = |bin: usize| assigned.iter().filter(|b| **b == bin).count();
         let end = (0..bins)
-            .filter_map(|bin| Some((paths[bin]?.0 + load_cost(load(bin)), bin)))
+            .filter_map(|bin| Some((paths[bin]?.cost + load_cost(load(bin)), bin)))
             .min();
         let mut bin = end.map_or(0, |(_, bin)| bin);
         assigned.push(bin);
-        while let Some((_, moved, from)) = paths[bin] {
-            assigned[moved] = bin;
-            let Some(from) = from else { break };
+        while let Some(last) = paths[bin] {
+            assigned[last.item] = bin;
+            let Some(from) = last.from else { break };
             bin = from;
         }
     }

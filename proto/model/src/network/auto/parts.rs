@@ -43,6 +43,7 @@ pub(super) fn divide(
     let Ok(geometry) = Geometry::new(first, last, pool.length_bits, range_bits) else {
         return Vec::new();
     };
+
     let slots = u128::from(geometry.last_slot()) + 1;
     let has_ample_ranges = (slots / u128::from(shards)) >> range_bits >= AMPLE_RANGES;
     let smaller = range_bits.saturating_sub(shards.ilog2());
@@ -51,10 +52,12 @@ pub(super) fn divide(
     } else {
         smaller
     };
+
     let servers = shards as usize;
     let sizes = [pool.range_bits.unwrap_or(0), smaller];
     let mut parts = before.parts_of(pool, &sizes);
     fill(&mut parts, slots, servers, range_bits);
+
     let share = |shard| {
         parts
             .iter()
@@ -69,6 +72,7 @@ pub(super) fn divide(
     if parts.len() > PARTS_MAX * servers || is_lopsided() {
         parts = split_evenly(slots, servers, range_bits);
     }
+
     let unit = 128 - pool.length_bits;
     let to_pool = |(number, part): (usize, Part)| {
         let concrete = v1::Pool {
@@ -88,17 +92,19 @@ pub(super) fn divide(
 fn split_evenly(slots: u128, servers: usize, range_bits: u32) -> Vec<Part> {
     let ranges = slots.div_ceil(1 << range_bits);
     let end = |shard: usize| ((shard as u128 * ranges / servers as u128) << range_bits).min(slots);
-    let part =
-        |shard| (end(shard) < end(shard + 1)).then(|| (end(shard), end(shard + 1) - 1, shard));
-    let parts = (0..servers).filter_map(part);
+
+    let mut parts = Vec::new();
+    for shard in 0..servers {
+        if end(shard) < end(shard + 1) {
+            parts.push(Part {
+                from: end(shard),
+                to: end(shard + 1) - 1,
+                shard,
+                range_bits,
+            });
+        }
+    }
     parts
-        .map(|(from, to, shard)| Part {
-            from,
-            to,
-            shard,
-            range_bits,
-        })
-        .collect()
 }
 
 /// The active configuration's parts, by link, kind and prefix length. Built once for all pools.
@@ -124,6 +130,7 @@ impl<'n> ActiveParts<'n> {
         {
             shards.extend(server.pools.iter().map(|pool| (pool.as_str(), shard)));
         }
+
         let count = relationships
             .iter()
             .filter(|r| is_server_name(&r.name))
@@ -158,9 +165,11 @@ impl<'n> ActiveParts<'n> {
         let Ok((first, last)) = convert::pool_bounds(pool) else {
             return Vec::new();
         };
+
         let unit = 128 - pool.length_bits;
         let part = |old: &OldPart| {
-            let (from, to) = (old.first.max(first), old.last.min(last));
+            let from = old.first.max(first);
+            let to = old.last.min(last);
             (from <= to && range_bits.contains(&old.range_bits)).then(|| Part {
                 from: (from - first) >> unit,
                 to: (to - first) >> unit,
@@ -168,6 +177,7 @@ impl<'n> ActiveParts<'n> {
                 range_bits: old.range_bits,
             })
         };
+
         let compatible = self
             .0
             .get(&(pool.link.as_str(), pool.kind, pool.length_bits));
@@ -184,7 +194,10 @@ fn fill(parts: &mut Vec<Part>, slots: u128, servers: usize, range_bits: u32) {
     for part in parts.iter() {
         sizes[part.shard] += part.slots();
     }
-    let (mut all, mut next) = (Vec::new(), 0);
+
+    let mut all = Vec::new();
+    let mut next = 0;
+    // The loop fills the gap before each part, so an extra part stands for the end of the pool.
     let end = Part {
         from: slots,
         to: slots,
@@ -200,6 +213,7 @@ fn fill(parts: &mut Vec<Part>, slots: u128, servers: usize, range_bits: u32) {
                 .filter(|shard| sizes[*shard] < fair_share);
             let smallest = || (0..servers).min_by_key(|shard| sizes[*shard]).unwrap_or(0);
             let shard = before.unwrap_or_else(smallest);
+
             let wanted = fair_share
                 .saturating_sub(sizes[shard])
                 .max(1)
@@ -207,6 +221,7 @@ fn fill(parts: &mut Vec<Part>, slots: u128, servers: usize, range_bits: u32) {
                 << range_bits;
             let to = (next + wanted).min(part.from) - 1;
             sizes[shard] += to - next + 1;
+
             match all
                 .last_mut()
                 .filter(|last: &&mut Part| last.shard == shard)
@@ -221,6 +236,7 @@ fn fill(parts: &mut Vec<Part>, slots: u128, servers: usize, range_bits: u32) {
             }
             next = to + 1;
         }
+
         if part.from < slots {
             all.push(part);
             next = part.to + 1;
@@ -238,6 +254,7 @@ pub(super) fn split_by_power_of_two(pool: &v1::Pool, shards: u32) -> Vec<v1::Poo
     let Ok(geometry) = Geometry::new(first, last, pool.length_bits, range_bits) else {
         return Vec::new();
     };
+
     let slots = u128::from(geometry.last_slot()) + 1;
     let size = slots.div_ceil(u128::from(shards)).next_power_of_two();
     let has_ample_ranges = size >> range_bits >= AMPLE_RANGES;
@@ -246,6 +263,7 @@ pub(super) fn split_by_power_of_two(pool: &v1::Pool, shards: u32) -> Vec<v1::Poo
     } else {
         range_bits.saturating_sub(shards.ilog2())
     };
+
     (0..shards)
         .map(|shard| (shard, u128::from(shard) * size))
         .take_while(|(_, from)| *from < slots)

@@ -20,6 +20,7 @@ pub(super) fn check(c: &mut Checker, wire: &v1::Network) {
             "cannot list codes when `no_relay_supplied` is set",
         );
     }
+
     check_selectors(c, wire);
     check_special(c, wire);
     super::names::check_hostnames(c, wire);
@@ -56,6 +57,7 @@ fn check_special(c: &mut Checker, wire: &v1::Network) {
             }
         }
     }
+
     for (i, pool) in wire.pools.iter().enumerate() {
         let Ok((first, last)) = convert::pool_bounds(pool) else {
             continue;
@@ -80,9 +82,9 @@ fn check_selectors(c: &mut Checker, wire: &v1::Network) {
             let key = selector_fields(selector);
             match owners.entry(key) {
                 Entry::Vacant(entry) => {
-                    entry.insert((i, &link.name));
+                    entry.insert(i);
                 }
-                Entry::Occupied(entry) if entry.get().0 == i => {}
+                Entry::Occupied(entry) if *entry.get() == i => {}
                 Entry::Occupied(entry) => {
                     let fields = entry.key().iter().filter(|(_, bytes)| !bytes.is_empty());
                     let fields: Vec<String> = fields
@@ -91,7 +93,7 @@ fn check_selectors(c: &mut Checker, wire: &v1::Network) {
                     let message = format!(
                         "the selector {} is already used by link `{}`, so it would never select this link",
                         fields.join(" and "),
-                        entry.get().1
+                        wire.links[*entry.get()].name
                     );
                     c.fail(Item::Link(i), "select", message);
                 }

@@ -11,7 +11,9 @@ use std::collections::BTreeSet;
 pub(super) fn check_auto(c: &mut Checker, wire: &v1::Network) -> Option<Auto> {
     let raw = wire.auto.as_ref()?;
     let mut report = |field, message: String| c.fail(Item::Auto, field, message);
-    let (mut frontends, mut listed) = (Vec::new(), BTreeSet::new());
+
+    let mut frontends = Vec::new();
+    let mut listed = BTreeSet::new();
     for name in &raw.frontends {
         match FrontendId::new(name) {
             Err(error) => report("frontends", error.to_string()),
@@ -24,6 +26,7 @@ pub(super) fn check_auto(c: &mut Checker, wire: &v1::Network) -> Option<Auto> {
     if raw.frontends.is_empty() {
         report("frontends", "must list at least one frontend".to_owned());
     }
+
     if !SHARDS.contains(&raw.shards) || !raw.shards.is_power_of_two() {
         report("shards", "must be 2, 4, 8 or 16".to_owned());
     }
@@ -39,6 +42,7 @@ pub(super) fn check_auto(c: &mut Checker, wire: &v1::Network) -> Option<Auto> {
     if raw.preference > u32::from(u8::MAX) {
         report("preference", "must be from 0 to 255".to_owned());
     }
+
     for (i, relationship) in wire.relationships.iter().enumerate() {
         if is_server_name(&relationship.name) {
             let message = format!(
@@ -48,6 +52,7 @@ pub(super) fn check_auto(c: &mut Checker, wire: &v1::Network) -> Option<Auto> {
             c.fail(Item::Relationship(i), "name", message);
         }
     }
+
     Some(Auto {
         frontends,
         shards: raw.shards,

@@ -75,6 +75,7 @@ pub(super) fn check_name(c: &mut Checker, item: Item, name: &str, seen: &mut BTr
             leasehold_proto::types::InvalidName(name.to_owned()).to_string(),
         );
     }
+
     if !seen.insert(name.to_owned()) {
         c.fail(
             item,

@@ -29,6 +29,7 @@ pub(super) fn check_classes(c: &mut Checker, wire: &v1::Network) -> Vec<Class> {
             );
             break;
         }
+
         check_name(c, item, &class.name, &mut names);
         for (n, raw) in class.tests.iter().enumerate().take(TESTS_MAX + 1) {
             if class.tests[..n]
@@ -43,12 +44,14 @@ pub(super) fn check_classes(c: &mut Checker, wire: &v1::Network) -> Vec<Class> {
                 break;
             }
         }
+
         let tests = class
             .tests
             .iter()
             .filter_map(|raw| check_test(c, item, raw))
             .collect();
         let options = options(c, item, class.options.as_ref());
+
         let configured = class.lifetimes.unwrap_or_default();
         let lifetime = |secs: u32| (secs != 0).then(|| Lifetime::from_wire(secs));
         let lifetimes = LifetimeHint {
@@ -56,12 +59,14 @@ pub(super) fn check_classes(c: &mut Checker, wire: &v1::Network) -> Vec<Class> {
             valid: lifetime(configured.valid_secs),
             is_limit: false,
         };
+
         let preference = class
             .preference
             .and_then(|preference| u8::try_from(preference).ok());
         if preference.is_some() != class.preference.is_some() {
             c.fail(item, "preference", "must be from 0 to 255");
         }
+
         if class
             .limits
             .is_some_and(|limits| limits.leases_per_link.is_some())
@@ -72,6 +77,7 @@ pub(super) fn check_classes(c: &mut Checker, wire: &v1::Network) -> Vec<Class> {
                 "`leases_per_link` counts all clients and cannot be set on a class; set it on the link",
             );
         }
+
         out.push(Class {
             name: class.name.clone(),
             tests,
@@ -84,6 +90,7 @@ pub(super) fn check_classes(c: &mut Checker, wire: &v1::Network) -> Vec<Class> {
             limits: class.limits,
         });
     }
+
     expressions::parse_all(c, wire, &mut out);
     out
 }
@@ -93,6 +100,7 @@ fn check_test(c: &mut Checker, item: Item, raw: &v1::ClientTest) -> Option<Clien
         c.fail(item, "name", "the class tests an unknown field");
         return None;
     };
+
     if raw.values.is_empty() {
         c.fail(
             item,
@@ -100,6 +108,7 @@ fn check_test(c: &mut Checker, item: Item, raw: &v1::ClientTest) -> Option<Clien
             "the class has a test with no values, which can never match",
         );
     }
+
     if raw
         .values
         .iter()
@@ -109,6 +118,7 @@ fn check_test(c: &mut Checker, item: Item, raw: &v1::ClientTest) -> Option<Clien
         let message = format!("a test value can never match: it must be {min} to {max} bytes long");
         c.fail(item, "name", message);
     }
+
     Some(ClientTest {
         field: raw.field(),
         values: raw.values.clone(),
@@ -142,9 +152,11 @@ pub(super) fn check_class_names(c: &mut Checker, item: Item, names: &[String]) {
         );
         return;
     }
+
     if names.iter().all(|name| c.classes.contains(name)) {
         return;
     }
+
     let known = c.classes.clone();
     for name in names.iter().filter(|name| !known.contains(*name)) {
         c.unknown(
@@ -172,6 +184,7 @@ pub(super) fn selector(
             return None;
         }
     };
+
     let selector = LinkSelector {
         relay,
         relay_id: non_empty(&raw.relay_id),

@@ -18,6 +18,7 @@ pub(super) fn parse_all(c: &mut Checker, wire: &v1::Network, classes: &mut [Clas
         .iter()
         .map(|class| class.name.as_str())
         .collect();
+
     let mut size = 0;
     for (i, raw) in wire
         .classes
@@ -36,6 +37,7 @@ pub(super) fn parse_all(c: &mut Checker, wire: &v1::Network, classes: &mut [Clas
             }
             Err(error) => c.fail(Item::Class(i), "test", error.to_string()),
         }
+
         if size > SIZE_MAX {
             let message = format!(
                 "the expressions exceed the combined limit of {SIZE_MAX} terms; move long lists of values \
@@ -44,6 +46,7 @@ pub(super) fn parse_all(c: &mut Checker, wire: &v1::Network, classes: &mut [Clas
             return c.fail(Item::Class(i), "test", message);
         }
     }
+
     check_order(c, wire, classes);
 }
 
@@ -62,17 +65,18 @@ fn check_order(c: &mut Checker, wire: &v1::Network, classes: &[Class]) {
             c.fail(Item::Class(i), "test", message);
         }
     }
+
     let links = wire
         .links
         .iter()
         .enumerate()
         .map(|(i, link)| (Item::Link(i), &link.classes));
-    for (item, names) in links.chain(
-        wire.pools
-            .iter()
-            .enumerate()
-            .map(|(i, pool)| (Item::Pool(i), &pool.classes)),
-    ) {
+    let pools = wire
+        .pools
+        .iter()
+        .enumerate()
+        .map(|(i, pool)| (Item::Pool(i), &pool.classes));
+    for (item, names) in links.chain(pools) {
         if let Some(name) = names.iter().find(|name| late.contains(name)) {
             let message = format!(
                 "class `{name}` depends on pool(), but no pool has been chosen at this point; remove \
@@ -97,6 +101,7 @@ pub(super) fn check_names(c: &mut Checker, network: &Network) {
         .iter()
         .map(|pool| configured_name(&pool.name))
         .collect();
+
     for (i, class) in network.classes.iter().enumerate() {
         let Some(expression) = &class.expression else {
             continue;
@@ -135,25 +140,18 @@ pub(super) fn decisive(network: &Network) -> Vec<Option<&Expression>> {
 /// Warns about expressions that can never match.
 pub(super) fn warnings(network: &Network) -> Vec<NetworkError> {
     let decisive = decisive(network);
-    let warning = |(i, class): (usize, &Class)| {
-        let message = format!(
-            "can never match: {}",
-            class
-                .expression
-                .as_ref()?
-                .unsatisfiable_reason(&decisive[..i], &[])?
-        );
-        Some(NetworkError {
-            item: Item::Class(i),
-            field: "test",
-            option: None,
-            message,
-        })
-    };
-    network
-        .classes
-        .iter()
-        .enumerate()
-        .filter_map(warning)
-        .collect()
+    let mut warnings = Vec::new();
+    for (i, class) in network.classes.iter().enumerate() {
+        if let Some(expression) = &class.expression
+            && let Some(reason) = expression.unsatisfiable_reason(&decisive[..i], &[])
+        {
+            warnings.push(NetworkError {
+                item: Item::Class(i),
+                field: "test",
+                option: None,
+                message: format!("can never match: {reason}"),
+            });
+        }
+    }
+    warnings
 }

@@ -22,12 +22,11 @@ const RENUMBER_HINT: &str = "first add the new prefix to the link alongside the 
 
 /// Checks the hosts of a network file, and that they do not clash. `network` has no hosts yet.
 pub(super) fn check_all(c: &mut Checker, network: &Network) -> Vec<Arc<Host>> {
-    let (mut names, mut keys, mut fixed) = (
-        BTreeSet::new(),
-        BTreeMap::new(),
-        BTreeMap::<Prefix, &str>::new(),
-    );
+    let mut names = BTreeSet::new();
+    let mut keys = BTreeMap::new();
+    let mut fixed = BTreeMap::<Prefix, &str>::new();
     let mut hosts = Vec::new();
+
     for (i, raw) in network.wire.hosts.iter().enumerate() {
         let item = Item::Host(i);
         check_name(c, item, &raw.name, &mut names);
@@ -41,6 +40,7 @@ pub(super) fn check_all(c: &mut Checker, network: &Network) -> Vec<Arc<Host>> {
         let Some(host) = check(c, item, network, raw) else {
             continue;
         };
+
         if let Some(other) = host
             .key
             .variants()
@@ -55,6 +55,7 @@ pub(super) fn check_all(c: &mut Checker, network: &Network) -> Vec<Arc<Host>> {
                 format!("already used by host `{other}`; merge the two reservations"),
             );
         }
+
         for prefix in &host.fixed {
             match fixed
                 .range(..=Prefix::address(prefix.last_bits()))
@@ -69,6 +70,7 @@ pub(super) fn check_all(c: &mut Checker, network: &Network) -> Vec<Arc<Host>> {
                 None => drop(fixed.insert(*prefix, &raw.name)),
             }
         }
+
         hosts.push(Arc::new(host));
     }
     hosts
@@ -76,13 +78,13 @@ pub(super) fn check_all(c: &mut Checker, network: &Network) -> Vec<Arc<Host>> {
 
 fn check(c: &mut Checker, item: Item, network: &Network, raw: &v1::Host) -> Option<Host> {
     check_settings(c, item, raw);
+
     let before = c.errors.len();
     check_key(c, item, raw);
     check_other_link_layers(c, item, raw);
-    let (absolute, suffixes) = (
-        sorted(c, item, &raw.fixed)?,
-        sorted(c, item, &raw.suffixes)?,
-    );
+
+    let absolute = sorted(c, item, &raw.fixed)?;
+    let suffixes = sorted(c, item, &raw.suffixes)?;
     let link = link_of(c, item, network, raw, &absolute);
     let resolved = link
         .map(|link| resolve(c, item, network, link, &suffixes))
@@ -94,10 +96,14 @@ fn check(c: &mut Checker, item: Item, network: &Network, raw: &v1::Host) -> Opti
         suffixes,
         &resolved,
     );
+
     check_identify_by(c, item, &host);
+
+    // The link could not be determined. Going on would treat the host as one for all links.
     if link.is_none() && c.errors.len() > before {
         return None;
     }
+
     let fixed = &host.fixed;
     check_count(c, item, fixed.len())?;
     for (at, prefix) in fixed.iter().enumerate() {
@@ -107,6 +113,7 @@ fn check(c: &mut Checker, item: Item, network: &Network, raw: &v1::Host) -> Opti
             c.fail(item, field_of(*prefix), format!("{prefix} {reason}"));
         }
     }
+
     (c.errors.len() == before).then_some(host)
 }
 
@@ -154,7 +161,8 @@ fn resolve(
     link: &Link,
     suffixes: &[Prefix],
 ) -> Vec<Prefix> {
-    let resolve_one = |suffix: &Prefix| {
+    let mut all = Vec::new();
+    for suffix in suffixes {
         let resolved = network.resolve_suffix(link, *suffix);
         if resolved.is_empty() {
             let base = if suffix.is_address() {
@@ -168,9 +176,9 @@ fn resolve(
             );
             c.fail(item, field_of(*suffix), message);
         }
-        resolved
-    };
-    suffixes.iter().flat_map(resolve_one).collect()
+        all.extend(resolved);
+    }
+    all
 }
 
 /// A host's identifier fields, as (name, value, minimum length).
@@ -190,6 +198,7 @@ fn check_key(c: &mut Checker, item: Item, raw: &v1::Host) {
         let message = "missing host identifier; set `duid`, `link_layer`, `interface_id`, `remote_id` or `subscriber_id`";
         c.fail(item, "duid", message);
     }
+
     if !raw.duid.is_empty() {
         if let Err(error) = Duid::new(&raw.duid) {
             return c.fail(item, "duid", error.to_string());
@@ -202,6 +211,7 @@ fn check_key(c: &mut Checker, item: Item, raw: &v1::Host) {
             );
         }
     }
+
     for (field, value, min_len) in identifiers(raw).filter(|(_, value, _)| !value.is_empty()) {
         if !(min_len..=HostKey::FIELD_LEN_MAX).contains(&value.len()) {
             c.fail(
@@ -218,8 +228,10 @@ fn check_key(c: &mut Checker, item: Item, raw: &v1::Host) {
 }
 
 fn check_other_link_layers(c: &mut Checker, item: Item, raw: &v1::Host) {
-    let (first, others) = (&raw.link_layer, &raw.other_link_layers);
+    let first = &raw.link_layer;
+    let others = &raw.other_link_layers;
     let others_max = HostKey::FIELD_LEN_MAX / first.len().max(1);
+
     if others.len() > others_max {
         c.fail(
             item,
@@ -251,6 +263,7 @@ fn check_other_link_layers(c: &mut Checker, item: Item, raw: &v1::Host) {
 fn check_settings(c: &mut Checker, item: Item, raw: &v1::Host) {
     options(c, item, raw.options.as_ref());
     check_class_names(c, item, &raw.classes);
+
     if !raw.inventory.is_empty()
         && let Err(error) = FrontendId::new(&raw.inventory)
     {
@@ -290,9 +303,11 @@ fn link_of<'n>(
         }
         return link;
     }
+
     if fixed.is_empty() && raw.suffixes.is_empty() {
         return None;
     }
+
     let pool_link = |prefix| network.link(network.pools_at(prefix).next()?.link);
     let link = fixed
         .iter()
@@ -300,6 +315,7 @@ fn link_of<'n>(
     if link.is_none() && network.links.len() == 1 {
         return network.links.first();
     }
+
     if link.is_none() {
         if let Some(address) = fixed.iter().find(|prefix| prefix.is_address()) {
             let hint = format!("correct it, set the host's `link`, or {RENUMBER_HINT}");
@@ -329,18 +345,21 @@ impl Network {
     ) -> Vec<Result<Host, Vec<NetworkError>>> {
         let mut c = Checker::new(&self.wire);
         c.dictionary = Dictionary::new(&self.wire.definitions).unwrap_or_default();
-        let check_one = |raw: &v1::Host| {
+
+        let mut results = Vec::new();
+        for raw in hosts {
             if let Err(error) = FrontendId::new(&raw.name) {
                 c.fail(Item::Global, "name", error.to_string());
             }
             let host = check(&mut c, Item::Global, self, raw);
+
             let errors = std::mem::take(&mut c.errors);
-            match host {
+            results.push(match host {
                 Some(host) if errors.is_empty() => Ok(host),
                 _ => Err(errors),
-            }
-        };
-        hosts.into_iter().map(check_one).collect()
+            });
+        }
+        results
     }
 
     /// Explains why `prefix` cannot be reserved on `link`, or on all links for `None`.
@@ -356,6 +375,7 @@ impl Network {
                     .to_owned(),
             );
         }
+
         for pool in self.pools_at(prefix) {
             let Some(link) = link else {
                 return Some(format!(
@@ -393,6 +413,7 @@ impl Network {
                 ));
             }
         }
+
         if !prefix.is_address() {
             let excluded = self
                 .pools_at(prefix)
@@ -405,6 +426,7 @@ impl Network {
                 at.name
             ));
         }
+
         let link = link?;
         if link
             .prefixes
@@ -413,6 +435,7 @@ impl Network {
         {
             return Some("is the subnet-router anycast address of its link".to_owned());
         }
+
         let fits = self
             .link_at(prefix)
             .map_or(link.prefixes.is_empty(), |at| at.id == link.id);

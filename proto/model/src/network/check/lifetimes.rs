@@ -19,6 +19,65 @@ const POOL_FIELDS: [&str; 4] = [
     "t1",
 ];
 
+/// A field of a `lifetimes` table.
+#[derive(Clone, Copy)]
+struct Field {
+    /// As errors show it.
+    name: &'static str,
+    get: fn(&v1::Lifetimes) -> u32,
+}
+
+impl Field {
+    const fn new(name: &'static str, get: fn(&v1::Lifetimes) -> u32) -> Self {
+        Self { name, get }
+    }
+
+    /// The field's value in `table`, where 0 means unset.
+    fn of(self, table: &v1::Lifetimes) -> u32 {
+        (self.get)(table)
+    }
+}
+
+const PREFERRED: Field = Field::new("lifetimes.preferred", |t| t.preferred_secs);
+const PREFERRED_MIN: Field = Field::new("lifetimes.preferred_min", |t| t.preferred_min_secs);
+const PREFERRED_MAX: Field = Field::new("lifetimes.preferred_max", |t| t.preferred_max_secs);
+const VALID: Field = Field::new("lifetimes.valid", |t| t.valid_secs);
+const VALID_MIN: Field = Field::new("lifetimes.valid_min", |t| t.valid_min_secs);
+const VALID_MAX: Field = Field::new("lifetimes.valid_max", |t| t.valid_max_secs);
+const T1: Field = Field::new("lifetimes.t1", |t| t.t1_permille);
+const T2: Field = Field::new("lifetimes.t2", |t| t.t2_permille);
+const FIELDS: [Field; 8] = [
+    PREFERRED,
+    PREFERRED_MIN,
+    PREFERRED_MAX,
+    VALID,
+    VALID_MIN,
+    VALID_MAX,
+    T1,
+    T2,
+];
+
+/// In each pair, the first field may not be larger than the second.
+const ORDERED_PAIRS: [(Field, Field); 8] = [
+    (PREFERRED_MIN, PREFERRED),
+    (PREFERRED, PREFERRED_MAX),
+    (PREFERRED_MIN, PREFERRED_MAX),
+    (VALID_MIN, VALID),
+    (VALID, VALID_MAX),
+    (VALID_MIN, VALID_MAX),
+    (PREFERRED, VALID),
+    (T1, T2),
+];
+
+/// All of a pool's lifetime settings, as one table.
+fn table_of(pool: &v1::Pool) -> v1::Lifetimes {
+    v1::Lifetimes {
+        preferred_secs: pool.preferred_lifetime_secs,
+        valid_secs: pool.valid_lifetime_secs,
+        ..pool.lifetimes.unwrap_or_default()
+    }
+}
+
 /// The `lifetimes` tables of the network and of its links, by the link's name.
 pub(super) struct Tables<'w> {
     global: Option<&'w v1::Lifetimes>,
@@ -33,6 +92,7 @@ impl<'w> Tables<'w> {
                 .entry(link.name.as_str())
                 .or_insert(link.lifetimes.as_ref());
         }
+
         let links = links
             .into_iter()
             .filter_map(|(name, table)| Some((name, table?)))
@@ -44,92 +104,92 @@ impl<'w> Tables<'w> {
     }
 
     /// Formats a pool's value along with the table that it appears to come from.
-    fn describe(&self, pool: &v1::Pool, secs: u32, get: impl Fn(&v1::Lifetimes) -> u32) -> String {
+    fn describe(&self, pool: &v1::Pool, field: Field) -> String {
+        let secs = field.of(&table_of(pool));
         let text = if secs == u32::MAX {
             "infinite".to_owned()
         } else {
             format!("{secs}s")
         };
+
         if self
             .links
             .get(pool.link.as_str())
-            .is_some_and(|table| get(table) == secs)
+            .is_some_and(|table| field.of(table) == secs)
         {
             format!("{text} (from `lifetimes` of link `{}`)", pool.link)
-        } else if self.global.is_some_and(|table| get(table) == secs) {
+        } else if self.global.is_some_and(|table| field.of(table) == secs) {
             format!("{text} (from the global `lifetimes`)")
         } else {
             text
         }
     }
+
+    /// Explains why a pool's `value` is outside its bounds, if it is.
+    fn bounds_error(
+        &self,
+        pool: &v1::Pool,
+        value: Field,
+        min: Field,
+        max: Field,
+    ) -> Option<String> {
+        let own = table_of(pool);
+        let (relation, bound) = if min.of(&own) != 0 && value.of(&own) < min.of(&own) {
+            ("below the minimum", min)
+        } else if max.of(&own) != 0 && value.of(&own) > max.of(&own) {
+            ("above the maximum", max)
+        } else {
+            return None;
+        };
+
+        Some(format!(
+            "{} is {relation} of {}",
+            self.describe(pool, value),
+            self.describe(pool, bound)
+        ))
+    }
 }
 
 /// Checks a pool's lifetimes. Inherited values must already be filled in.
 pub(super) fn check_pool(c: &mut Checker, item: Item, tables: &Tables<'_>, p: &v1::Pool) {
-    let (preferred, valid) = (p.preferred_lifetime_secs, p.valid_lifetime_secs);
-    let lifetimes = p.lifetimes.unwrap_or_default();
-    if valid < VALID_SECS_MIN {
-        let actual = tables.describe(p, valid, |table| table.valid_secs);
+    let lifetimes = table_of(p);
+    if lifetimes.valid_secs < VALID_SECS_MIN {
+        let actual = tables.describe(p, VALID);
         c.fail(
             item,
             "valid_lifetime",
             format!("must be at least {VALID_SECS_MIN}s, but is {actual}"),
         );
     }
-    if preferred == 0 || preferred > valid {
-        let actual = tables.describe(p, preferred, |table| table.preferred_secs);
-        let valid = tables.describe(p, valid, |table| table.valid_secs);
+    if lifetimes.preferred_secs == 0 || lifetimes.preferred_secs > lifetimes.valid_secs {
+        let actual = tables.describe(p, PREFERRED);
+        let valid = tables.describe(p, VALID);
         let message = format!(
             "must be greater than 0 and at most the valid lifetime of {valid}, but is {actual}"
         );
         c.fail(item, "preferred_lifetime", message);
     }
-    let mut check_bounds = |field, value: (u32, Field), min: (u32, Field), max: (u32, Field)| {
-        let describe = |(secs, get): (u32, Field)| tables.describe(p, secs, get);
-        if min.0 != 0 && value.0 < min.0 {
-            let message = format!(
-                "{} is below the minimum of {}",
-                describe(value),
-                describe(min)
-            );
-            c.fail(item, field, message);
-        } else if max.0 != 0 && value.0 > max.0 {
-            let message = format!(
-                "{} is above the maximum of {}",
-                describe(value),
-                describe(max)
-            );
-            c.fail(item, field, message);
-        }
-    };
-    check_bounds(
-        "preferred_lifetime",
-        (preferred, |table| table.preferred_secs),
-        (lifetimes.preferred_min_secs, |table| {
-            table.preferred_min_secs
-        }),
-        (lifetimes.preferred_max_secs, |table| {
-            table.preferred_max_secs
-        }),
-    );
-    check_bounds(
-        "valid_lifetime",
-        (valid, |table| table.valid_secs),
-        (lifetimes.valid_min_secs, |table| table.valid_min_secs),
-        (lifetimes.valid_max_secs, |table| table.valid_max_secs),
-    );
+
+    if let Some(message) = tables.bounds_error(p, PREFERRED, PREFERRED_MIN, PREFERRED_MAX) {
+        c.fail(item, "preferred_lifetime", message);
+    }
+    if let Some(message) = tables.bounds_error(p, VALID, VALID_MIN, VALID_MAX) {
+        c.fail(item, "valid_lifetime", message);
+    }
+
     let timers = Timers::from_permille(lifetimes.t1_permille, lifetimes.t2_permille);
     if timers.t1_permille > timers.t2_permille || timers.t2_permille > 1000 {
-        let fraction = |permille: u16| f64::from(permille) / 1000.0;
-        let (t1, t2) = (fraction(timers.t1_permille), fraction(timers.t2_permille));
+        let t1 = f64::from(timers.t1_permille) / 1000.0;
+        let t2 = f64::from(timers.t2_permille) / 1000.0;
         let message = format!(
             "must not exceed `t2`, and `t2` must not exceed 1 (the whole preferred lifetime): `t1` is \
              {t1}, `t2` is {t2}"
         );
         c.fail(item, "t1", message);
     }
+
     if lifetimes.valid_min_secs != 0 && lifetimes.valid_min_secs < VALID_SECS_MIN {
-        let actual = tables.describe(p, lifetimes.valid_min_secs, |table| table.valid_min_secs);
+        let actual = tables.describe(p, VALID_MIN);
         c.fail(
             item,
             "valid_lifetime_min",
@@ -137,20 +197,6 @@ pub(super) fn check_pool(c: &mut Checker, item: Item, tables: &Tables<'_>, p: &v
         );
     }
 }
-
-type Field = fn(&v1::Lifetimes) -> u32;
-
-/// Each table field's name in errors, and its accessor.
-const FIELDS: [(&str, Field); 8] = [
-    ("lifetimes.preferred", |table| table.preferred_secs),
-    ("lifetimes.preferred_min", |table| table.preferred_min_secs),
-    ("lifetimes.preferred_max", |table| table.preferred_max_secs),
-    ("lifetimes.valid", |table| table.valid_secs),
-    ("lifetimes.valid_min", |table| table.valid_min_secs),
-    ("lifetimes.valid_max", |table| table.valid_max_secs),
-    ("lifetimes.t1", |table| table.t1_permille),
-    ("lifetimes.t2", |table| table.t2_permille),
-];
 
 /// Checks each table, whether or not a pool inherits from it.
 pub(super) fn check_tables(c: &mut Checker, wire: &v1::Network) {
@@ -162,27 +208,21 @@ pub(super) fn check_tables(c: &mut Checker, wire: &v1::Network) {
 
 fn check_table(c: &mut Checker, item: Item, table: Option<&v1::Lifetimes>) {
     let Some(table) = table else { return };
-    // In each pair, the first value may not be larger than the second.
-    for [low, high] in [
-        [1, 0],
-        [0, 2],
-        [1, 2],
-        [4, 3],
-        [3, 5],
-        [4, 5],
-        [0, 3],
-        [6, 7],
-    ] {
-        let ((field, low), (other, high)) = (FIELDS[low], FIELDS[high]);
-        let (low, high) = (low(table), high(table));
-        if low != 0 && high != 0 && low > high {
-            let other = other.trim_start_matches("lifetimes.");
-            c.fail(item, field, format!("must not exceed `{other}`"));
+
+    for (low, high) in ORDERED_PAIRS {
+        if high.of(table) != 0 && low.of(table) > high.of(table) {
+            let other = high.name.trim_start_matches("lifetimes.");
+            c.fail(item, low.name, format!("must not exceed `{other}`"));
         }
     }
-    for (field, value) in [FIELDS[3], FIELDS[4]] {
-        if (1..VALID_SECS_MIN).contains(&value(table)) {
-            c.fail(item, field, format!("must be at least {VALID_SECS_MIN}s"));
+
+    for field in [VALID, VALID_MIN] {
+        if (1..VALID_SECS_MIN).contains(&field.of(table)) {
+            c.fail(
+                item,
+                field.name,
+                format!("must be at least {VALID_SECS_MIN}s"),
+            );
         }
     }
 }
@@ -193,38 +233,42 @@ pub(super) fn without_inherited_errors(
     table_errors: &[NetworkError],
     mut errors: Vec<NetworkError>,
 ) -> Vec<NetworkError> {
-    let (mut global, mut links) = (Vec::new(), BTreeMap::<&str, Vec<(Field, u32)>>::new());
+    // The invalid fields of each table, with their values.
+    let mut global = Vec::new();
+    let mut links = BTreeMap::<&str, Vec<(Field, u32)>>::new();
     for error in table_errors {
-        let Some((_, field)) = FIELDS.iter().find(|(name, _)| *name == error.field) else {
+        let Some(field) = FIELDS.into_iter().find(|field| field.name == error.field) else {
             continue;
         };
         match error.item {
-            Item::Global => {
-                global.extend(wire.lifetimes.as_ref().map(|table| (*field, field(table))))
-            }
+            Item::Global => global.extend(
+                wire.lifetimes
+                    .as_ref()
+                    .map(|table| (field, field.of(table))),
+            ),
             Item::Link(i) => {
                 let link = &wire.links[i];
-                let invalid = link.lifetimes.as_ref().map(|table| (*field, field(table)));
+                let invalid = link
+                    .lifetimes
+                    .as_ref()
+                    .map(|table| (field, field.of(table)));
                 links.entry(&link.name).or_default().extend(invalid);
             }
             _ => {}
         }
     }
+
     errors.retain(|error| {
         let Item::Pool(i) = error.item else {
             return true;
         };
         let pool = &wire.pools[i];
-        let effective = v1::Lifetimes {
-            preferred_secs: pool.preferred_lifetime_secs,
-            valid_secs: pool.valid_lifetime_secs,
-            ..pool.lifetimes.unwrap_or_default()
-        };
+        let effective = table_of(pool);
         let mut invalid = global
             .iter()
             .chain(links.get(pool.link.as_str()).into_iter().flatten());
         !POOL_FIELDS.contains(&error.field)
-            || !invalid.any(|(field, secs)| field(&effective) == *secs)
+            || !invalid.any(|(field, secs)| field.of(&effective) == *secs)
     });
     errors
 }

@@ -19,9 +19,11 @@ pub(super) fn check_links(c: &mut Checker, wire: &v1::Network) -> Vec<Link> {
     let global_names = check_names(c, Item::Global, wire.names.as_ref(), wire);
     let mut names = BTreeSet::new();
     let mut links: Vec<Link> = Vec::new();
+
     for (i, link) in wire.links.iter().enumerate() {
         let item = Item::Link(i);
         check_name(c, item, &link.name, &mut names);
+
         let mut prefixes = Vec::new();
         for raw in &link.prefixes {
             match convert::prefix(raw) {
@@ -34,6 +36,7 @@ pub(super) fn check_links(c: &mut Checker, wire: &v1::Network) -> Vec<Link> {
                 Err(e) => c.fail(item, "prefixes", e.to_string()),
             }
         }
+
         let selectors = link
             .selectors
             .iter()
@@ -46,6 +49,7 @@ pub(super) fn check_links(c: &mut Checker, wire: &v1::Network) -> Vec<Link> {
                 "uses the format of an older release; upgrade the tool that sent this configuration",
             );
         }
+
         let options = options(c, item, link.options.as_ref());
         check_class_names(c, item, &link.classes);
         let link_names = check_names(c, item, link.names.as_ref(), wire);
@@ -55,6 +59,7 @@ pub(super) fn check_links(c: &mut Checker, wire: &v1::Network) -> Vec<Link> {
                 .map_err(|error| c.fail(item, "identify_by", error.to_string()))
                 .ok(),
         };
+
         links.push(Link {
             id: LinkId(id_or_position(link.id, i)),
             name: link.name.clone(),
@@ -100,6 +105,7 @@ fn check_lookup(c: &mut Checker, item: Item, link: &v1::Link) -> Option<LinkLook
         }
         vec![class.clone()]
     });
+
     if link.lookup.is_empty() {
         return None;
     }

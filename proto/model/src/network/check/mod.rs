@@ -27,6 +27,7 @@ pub use pools::stored_pool;
 use super::error::{Item, NetworkError};
 use super::model::{Indexes, Network};
 use crate::options::{DefinitionError, Dictionary};
+use crate::pool::Pool;
 use checker::Checker;
 use leasehold_proto::convert;
 use leasehold_proto::lifetimes::Timing;
@@ -56,6 +57,7 @@ impl Network {
         if !c.errors.is_empty() {
             return Err(c.errors);
         }
+
         match Dictionary::new(&wire.definitions) {
             Ok(dictionary) => c.dictionary = dictionary,
             Err(errors) => {
@@ -69,6 +71,7 @@ impl Network {
                 }
             }
         }
+
         let classes = clients::check_classes(&mut c, wire);
         let links = links::check_links(&mut c, wire);
         names::check_zones(&mut c, &wire.zones);
@@ -76,36 +79,13 @@ impl Network {
         let auto = auto::check_auto(&mut c, wire);
         let pools = pools::check_pools(&mut c, wire, &links, &owner);
         overlaps::check_overlaps(&mut c, &links, &pools);
+
         let options = options::options(&mut c, Item::Global, wire.options.as_ref());
         let relays = relays(&mut c, wire);
         let relay_supplied = relay_supplied(&mut c, wire);
-        let answer_bytes = u16::try_from(wire.answer_octets).unwrap_or(u16::MAX);
-        if !ANSWER_BYTES.contains(&answer_bytes) {
-            let message =
-                "must be from 1280 (the minimum IPv6 MTU) to 1500 (the minimum reassembly size)";
-            c.fail(Item::Global, "answer_octets", message);
-        }
-        let timing = wire.timing.map_or_else(Timing::default, |t| Timing {
-            drift_ppm: t.rho_ppm,
-            packet_delay_ms: t.flight_ms,
-            send_ms: t.send_ms,
-        });
-        for (i, pool) in pools.iter().filter(|(_, pool)| pool.commit_wait_ms > 0) {
-            if pool.commit_wait_ms >= timing.send_ms {
-                let message = format!(
-                    "must be less than `send` ({} ms), because a Reply held for longer is dropped",
-                    timing.send_ms
-                );
-                c.fail(Item::Pool(*i), "commit_wait", message);
-            }
-        }
-        if timing.drift_ppm > 100_000 {
-            c.fail(
-                Item::Global,
-                "rho_ppm",
-                "clock drift above 10% is not supported",
-            );
-        }
+        let answer_bytes = answer_bytes(&mut c, wire);
+        let timing = timing(&mut c, wire, &pools);
+
         let pools: Vec<_> = pools.into_iter().map(|(_, p)| p).collect();
         let mut indexes = Indexes::new(&links, &pools, &relationships);
         indexes.zone_names = wire
@@ -132,6 +112,7 @@ impl Network {
             unexpanded: None,
             wire: wire.clone(),
         };
+
         network.hosts = hosts::check_all(&mut c, &network);
         network.indexes.add_hosts(&network.hosts);
         if c.errors.is_empty() {
@@ -151,11 +132,13 @@ impl Network {
         if !c.errors.is_empty() {
             return Err(c.errors);
         }
+
         acceptance::check(&mut c, wire);
         let checked = Self::from_wire(wire);
         if let Ok(network) = &checked {
             expressions::check_names(&mut c, network);
         }
+
         match checked {
             Ok(network) if c.errors.is_empty() => Ok(network),
             checked => {
@@ -206,6 +189,44 @@ fn check_size(c: &mut Checker, wire: &v1::Network) {
     }
 }
 
+fn answer_bytes(c: &mut Checker, wire: &v1::Network) -> u16 {
+    let bytes = u16::try_from(wire.answer_octets).unwrap_or(u16::MAX);
+    if !ANSWER_BYTES.contains(&bytes) {
+        let message =
+            "must be from 1280 (the minimum IPv6 MTU) to 1500 (the minimum reassembly size)";
+        c.fail(Item::Global, "answer_octets", message);
+    }
+    bytes
+}
+
+/// The inputs to the safety margin (R4). `pools` come with their positions in the file.
+fn timing(c: &mut Checker, wire: &v1::Network, pools: &[(usize, Pool)]) -> Timing {
+    let timing = wire.timing.map_or_else(Timing::default, |t| Timing {
+        drift_ppm: t.rho_ppm,
+        packet_delay_ms: t.flight_ms,
+        send_ms: t.send_ms,
+    });
+
+    for (i, pool) in pools {
+        if pool.commit_wait_ms > 0 && pool.commit_wait_ms >= timing.send_ms {
+            let message = format!(
+                "must be less than `send` ({} ms), because a Reply held for longer is dropped",
+                timing.send_ms
+            );
+            c.fail(Item::Pool(*i), "commit_wait", message);
+        }
+    }
+
+    if timing.drift_ppm > 100_000 {
+        c.fail(
+            Item::Global,
+            "rho_ppm",
+            "clock drift above 10% is not supported",
+        );
+    }
+    timing
+}
+
 /// SV-176: codes of the options that relays may supply, sorted.
 fn relay_supplied(c: &mut Checker, wire: &v1::Network) -> Vec<u16> {
     let mut codes = Vec::new();
@@ -231,6 +252,7 @@ fn relay_supplied(c: &mut Checker, wire: &v1::Network) -> Vec<u16> {
             },
         }
     }
+
     codes.sort_unstable();
     codes.dedup();
     codes

@@ -43,6 +43,7 @@ pub(super) fn check_names(
             format!("must be at most {PREFIX_LEN_MAX} characters long and contain no dots"),
         );
     }
+
     if let Some(label) = config
         .forbidden
         .iter()
@@ -54,6 +55,7 @@ pub(super) fn check_names(
             format!("`{label}` is not a single DNS label, such as \"www\""),
         );
     }
+
     let names = Names {
         config: config.clone(),
         rule: rule(c, item, &config.rule, wire),
@@ -66,6 +68,7 @@ pub(super) fn check_names(
             "must be at least `ttl_min` and less than 68 years",
         );
     }
+
     if names.updates() && wire.zones.is_empty() {
         c.fail(
             item,
@@ -80,6 +83,7 @@ pub(super) fn check_names(
             "requires `update`, because it adds names to DNS",
         );
     }
+
     Some(Arc::new(names))
 }
 
@@ -88,12 +92,8 @@ pub(super) fn check_hostnames(c: &mut Checker, wire: &v1::Network) {
     if wire.zones.is_empty() {
         return;
     }
-    let links = wire
-        .links
-        .iter()
-        .enumerate()
-        .map(|(i, link)| (Item::Link(i), &link.names));
-    for (item, names) in [(Item::Global, &wire.names)].into_iter().chain(links) {
+
+    for (item, names) in names_sections(wire) {
         let Some(v1::Names { domain, prefix, .. }) = names else {
             continue;
         };
@@ -114,11 +114,22 @@ pub(super) fn check_hostnames(c: &mut Checker, wire: &v1::Network) {
             );
         }
     }
+
     for (i, host) in wire.hosts.iter().enumerate() {
         if let Err(reason) = check_hostname(&host.hostname) {
             c.fail(Item::Host(i), "hostname", reason.to_string());
         }
     }
+}
+
+/// The `names` section of the network, then that of each link.
+fn names_sections(wire: &v1::Network) -> impl Iterator<Item = (Item, &Option<v1::Names>)> {
+    let links = wire
+        .links
+        .iter()
+        .enumerate()
+        .map(|(i, link)| (Item::Link(i), &link.names));
+    std::iter::once((Item::Global, &wire.names)).chain(links)
 }
 
 /// Warns about domains and hostnames that cannot get address records although updates are enabled.
@@ -129,30 +140,23 @@ pub(super) fn warnings(network: &Network) -> Vec<NetworkError> {
         option: None,
         message,
     };
-    let links = network
-        .wire
-        .links
-        .iter()
-        .enumerate()
-        .map(|(i, link)| (Item::Link(i), &link.names));
-    let domains = [(Item::Global, &network.wire.names)]
-        .into_iter()
-        .chain(links)
-        .filter_map(|(item, names)| {
-            let names = names
-                .as_ref()
-                .filter(|names| names.update() != v1::NameUpdates::Unspecified)?;
-            Some(warning(
-                item,
-                "names.domain",
-                outside_zones(network, &names.domain)?,
-            ))
-        });
+
+    let mut warnings = Vec::new();
+    for (item, names) in names_sections(&network.wire) {
+        if let Some(names) = names
+            && names.update() != v1::NameUpdates::Unspecified
+            && let Some(message) = outside_zones(network, &names.domain)
+        {
+            warnings.push(warning(item, "names.domain", message));
+        }
+    }
+
     let check = hostname_checker(network);
     let hosts = network.hosts.iter().enumerate();
     let hosts =
         hosts.filter_map(|(i, host)| Some(warning(Item::Host(i), "hostname", check(host)?)));
-    domains.chain(hosts.take(HOSTS_SHOWN)).collect()
+    warnings.extend(hosts.take(HOSTS_SHOWN));
+    warnings
 }
 
 fn outside_zones(network: &Network, name: &str) -> Option<String> {
@@ -171,6 +175,7 @@ fn hostname_checker(network: &Network) -> impl Fn(&Host) -> Option<String> {
         if network.wire.zones.is_empty() || name.is_empty() {
             return None;
         }
+
         // A partial name gets the link's domain, which has its own warning.
         let needs_zone = name.contains('.')
             && network
@@ -197,11 +202,11 @@ impl Network {
         let check = hostname_checker(self);
         let mut all =
             hosts.filter_map(|host| Some(format!("warning: host {}: {}", host.name, check(host)?)));
+
         let mut shown: Vec<String> = all.by_ref().take(HOSTS_SHOWN).collect();
-        shown.extend(
-            all.next()
-                .map(|_| "warning: more hosts have unusable hostnames".to_owned()),
-        );
+        if all.next().is_some() {
+            shown.push("warning: more hosts have unusable hostnames".to_owned());
+        }
         shown
     }
 }
@@ -210,6 +215,7 @@ fn rule(c: &mut Checker, item: Item, text: &str, wire: &v1::Network) -> Option<V
     if text.is_empty() {
         return None;
     }
+
     let classes: Vec<&str> = wire
         .classes
         .iter()
@@ -225,6 +231,7 @@ fn rule(c: &mut Checker, item: Item, text: &str, wire: &v1::Network) -> Option<V
         Ok((rule, _)) => return Some(rule),
         Err(error) => error.to_string(),
     };
+
     c.fail(item, "names.rule", reason);
     None
 }
@@ -244,6 +251,7 @@ pub(super) fn check_zones(c: &mut Checker, zones: &[v1::Zone]) {
                 format!("duplicate zone `{name}`; list all its servers in one [[zone]]"),
             );
         }
+
         let has_port = |server: &String| {
             server
                 .rsplit_once(':')
@@ -256,6 +264,7 @@ pub(super) fn check_zones(c: &mut Checker, zones: &[v1::Zone]) {
                 "must list the DNS servers that accept updates, such as [\"[2001:db8::53]:53\"]",
             );
         }
+
         if !key.is_empty() && encode_name(key).is_err() {
             // Do not echo the value, because it may be the secret.
             c.fail(

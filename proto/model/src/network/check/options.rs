@@ -16,16 +16,16 @@ const TERMS_MAX: usize = 1000;
 /// Validates the options of one scope.
 pub(super) fn options(c: &mut Checker, item: Item, raw: Option<&v1::DhcpOptions>) -> Options {
     let mut valid = Options::NONE;
-    if raw.is_some_and(|raw| !raw.dns_servers.is_empty() || !raw.domain_search.is_empty()) {
+    let Some(raw) = raw else { return valid };
+
+    if !raw.dns_servers.is_empty() || !raw.domain_search.is_empty() {
         c.fail(
             item,
             "options",
             "uses the format of an older release; upgrade the tool that sent this configuration",
         );
     }
-    if raw.is_some_and(|raw| {
-        raw.options.len() + raw.unset.len() + raw.computed.len() > OPTIONS_PER_SCOPE_MAX
-    }) {
+    if raw.options.len() + raw.unset.len() + raw.computed.len() > OPTIONS_PER_SCOPE_MAX {
         c.fail(
             item,
             "options",
@@ -33,31 +33,29 @@ pub(super) fn options(c: &mut Checker, item: Item, raw: Option<&v1::DhcpOptions>
         );
         return valid;
     }
-    for (i, option) in raw
-        .map(|raw| raw.options.as_slice())
-        .unwrap_or_default()
-        .iter()
-        .enumerate()
-    {
+
+    for (i, option) in raw.options.iter().enumerate() {
         match (
             c.dictionary.check(option.code, &option.data),
             OptionValue::from_wire(option),
         ) {
             (Ok(()), Some(value)) => {
-                check_in_scope(c, (item, i), &valid.values, &value);
+                check_in_scope(c, item, i, &valid.values, &value);
                 valid.values.push(value);
             }
             (Err(error), _) => c.fail_option(item, i, error.to_string()),
             (Ok(()), None) => {}
         }
     }
-    for path in raw.iter().flat_map(|raw| &raw.unset) {
+
+    for path in &raw.unset {
         match check_path(path) {
             Ok(()) => valid.unset.push(*path),
             Err(error) => c.fail(item, "options", format!("unset: {error}")),
         }
     }
-    for option in raw.iter().flat_map(|raw| &raw.computed) {
+
+    for option in &raw.computed {
         let name = c.dictionary.path_text(&option.path.unwrap_or_default());
         match check_computed(c, &valid, option) {
             Ok(()) => valid.computed.push(option.clone()),
@@ -70,12 +68,14 @@ pub(super) fn options(c: &mut Checker, item: Item, raw: Option<&v1::DhcpOptions>
 fn check_computed(c: &Checker, scope: &Options, option: &v1::ComputedOption) -> Result<(), String> {
     let path = option.path.unwrap_or_default();
     check_path(&path).map_err(|error| error.to_string())?;
+
     let classes = Vec::from_iter(c.classes.iter().map(String::as_str));
     let (_, uses) =
         ValueExpression::parse(&option.expression, &classes).map_err(|error| error.to_string())?;
     if uses.size > TERMS_MAX {
         return Err(format!("the expression has more than {TERMS_MAX} terms"));
     }
+
     let is_set = scope
         .values
         .iter()
@@ -90,7 +90,8 @@ fn check_computed(c: &Checker, scope: &Options, option: &v1::ComputedOption) -> 
 /// Checks that a value is compatible with earlier ones in its scope.
 fn check_in_scope(
     c: &mut Checker,
-    (item, i): (Item, usize),
+    item: Item,
+    i: usize,
     before: &[OptionValue],
     value: &OptionValue,
 ) {
@@ -98,6 +99,7 @@ fn check_in_scope(
         code: value.code,
         data: value.data.clone(),
     });
+
     let before = before.iter().find(|before| before.key() == value.key());
     if before.is_some() && !c.dictionary.is_repeatable(value.code) {
         c.fail_option(item, i, format!("`{name}` may appear only once"));

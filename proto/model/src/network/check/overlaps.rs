@@ -58,6 +58,7 @@ pub(super) fn any_contains(outermost: &[Prefix], first: u128, last: u128) -> boo
     let Some(at) = after.checked_sub(1) else {
         return false;
     };
+
     let mut reached = outermost[at].last_bits();
     for next in &outermost[after..] {
         if last <= reached || next.bits() - 1 != reached {
@@ -80,7 +81,9 @@ pub(super) fn check_overlaps(c: &mut Checker, links: &[Link], pools: &[(usize, P
         } else {
             "addresses"
         };
-        let (first, last) = (pool.geometry.first_bits(), pool.geometry.last_bits());
+
+        let first = pool.geometry.first_bits();
+        let last = pool.geometry.last_bits();
         if let Some(other) = taken.overlapping(first, last) {
             c.fail(
                 item,
@@ -90,6 +93,7 @@ pub(super) fn check_overlaps(c: &mut Checker, links: &[Link], pools: &[(usize, P
             continue;
         }
         taken.add(first, last, &pool.name);
+
         if pool.kind != IaKind::Pd {
             continue;
         }
@@ -118,12 +122,14 @@ fn on_link<'l>(c: &mut Checker, links: &'l [Link]) -> Spans<(Prefix, &'l str)> {
                 None => own.push(prefix),
             }
         }
+
         if let Some((prefix, (other, name))) = clash {
             let message = format!(
                 "{prefix} overlaps {other} of link `{name}`; a prefix can belong to only one link"
             );
             c.fail(Item::Link(i), "prefixes", message);
         }
+
         for prefix in own {
             spans.add(prefix.bits(), prefix.last_bits(), (prefix, &link.name));
         }

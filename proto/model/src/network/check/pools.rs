@@ -39,6 +39,7 @@ pub(super) fn check_pools(
             .entry(link.name.as_str())
             .or_insert_with(|| (link, outermost(&link.prefixes)));
     }
+
     for (i, p) in wire.pools.iter().enumerate() {
         let item = Item::Pool(i);
         // Shards created by the store are named `POOL#NUMBER`.
@@ -49,10 +50,12 @@ pub(super) fn check_pools(
             Some(_) if names.insert(p.name.clone()) => {}
             _ => check_name(c, item, &p.name, &mut names),
         }
+
         let link = by_name.get(p.link.as_str());
         if link.is_none() {
             c.unknown(item, "link", ("link", &p.link), by_name.keys().copied());
         }
+
         let auto_assigned = wire.auto.is_some().then_some(RelationshipId(0));
         let relationship = owner.get(&p.name).copied().or(auto_assigned);
         if relationship.is_none() {
@@ -66,6 +69,7 @@ pub(super) fn check_pools(
                 ),
             );
         }
+
         lifetimes::check_pool(c, item, &tables, p);
         check_times(c, item, p);
         let kind = IaKind::try_from(p.kind)
@@ -77,6 +81,7 @@ pub(super) fn check_pools(
         else {
             continue;
         };
+
         if kind == IaKind::Na && geometry.length_bits() != 128 {
             c.fail(
                 item,
@@ -96,6 +101,7 @@ pub(super) fn check_pools(
                 ),
             );
         }
+
         options(c, item, p.options.as_ref());
         check_class_names(c, item, &p.classes);
         check_exclude(c, item, p, kind);
@@ -109,6 +115,7 @@ pub(super) fn check_pools(
                 format!("must be at most {max} with the `in-order` allocator"),
             );
         }
+
         pools.push((
             i,
             pool(
@@ -236,6 +243,7 @@ fn check_exclude(c: &mut Checker, item: Item, p: &v1::Pool, kind: IaKind) {
         );
         return;
     }
+
     let Some(subnet_bits) = exclude
         .length_bits
         .checked_sub(p.length_bits)
@@ -248,6 +256,7 @@ fn check_exclude(c: &mut Checker, item: Item, p: &v1::Pool, kind: IaKind) {
         );
         return;
     };
+
     if exclude.length_bits > 128 {
         c.fail(item, "exclude_length", "must be at most 128");
     } else if exclude.subnet.checked_shr(subnet_bits).unwrap_or(0) != 0 {

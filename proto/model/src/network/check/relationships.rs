@@ -23,11 +23,13 @@ pub(super) fn check_relationships(
         .enumerate()
         .map(|(i, p)| (p.name.as_str(), id_or_position(p.id, i)))
         .collect();
+
     let mut out: Vec<Relationship> = Vec::new();
     for (i, r) in wire.relationships.iter().enumerate() {
         let item = Item::Relationship(i);
         check_name(c, item, &r.name, &mut names);
         let id = RelationshipId(id_or_position(r.id, i));
+
         let mut pools = Vec::new();
         for pool in &r.pools {
             match ids.get(pool.as_str()) {
@@ -48,6 +50,7 @@ pub(super) fn check_relationships(
                 }
             }
         }
+
         let primary = frontend(c, item, "primary", &r.primary);
         let secondary = if r.secondary.is_empty() {
             None
@@ -61,6 +64,7 @@ pub(super) fn check_relationships(
                 "primary and secondary are the same frontend; omit `secondary` for a standalone frontend",
             );
         }
+
         if r.buckets() == BucketMode::Unspecified {
             c.fail(item, "buckets", "must be `hot-standby` or `load-balancing`");
         }
@@ -72,6 +76,7 @@ pub(super) fn check_relationships(
             0
         });
         check_unique_duid(c, item, r, &mut duids);
+
         // Use a placeholder if there is no server DUID yet. The store generates one and validates again.
         let duid_bytes: &[u8] = if r.server_duid.is_empty() {
             &[0, 4, 0]

@@ -11,22 +11,22 @@ pub(super) fn check(c: &mut Checker, wire: &v1::Network) {
             c.fail(Item::Definition(i), field, message);
         }
     }
-    let supplied = wire
-        .relay_supplied
-        .iter()
-        .filter_map(|code| u16::try_from(*code).ok());
-    for (code, reserved) in
-        supplied.filter_map(|code| Some((code, catalogue::newly_reserved(code)?)))
-    {
-        c.fail(
-            Item::Global,
-            "relay_supplied",
-            format!(
-                "option {code} cannot be supplied by a relay: {}",
-                reserved.description
-            ),
-        );
+
+    for code in &wire.relay_supplied {
+        if let Ok(code) = u16::try_from(*code)
+            && let Some(reserved) = catalogue::newly_reserved(code)
+        {
+            c.fail(
+                Item::Global,
+                "relay_supplied",
+                format!(
+                    "option {code} cannot be supplied by a relay: {}",
+                    reserved.description
+                ),
+            );
+        }
     }
+
     // Definitions with errors are reported by another check.
     let dictionary = Dictionary::new(&wire.definitions).unwrap_or_default();
     for (item, i, option) in all_options(wire) {
@@ -41,21 +41,27 @@ pub(super) fn check(c: &mut Checker, wire: &v1::Network) {
 pub(super) fn warnings(wire: &v1::Network) -> Vec<NetworkError> {
     let dictionary = Dictionary::new(&wire.definitions).unwrap_or_default();
     let room = (DATA_LEN_MAX + wire.answer_octets as usize).saturating_sub(1500);
-    let warnings = all_options(wire).filter_map(|(item, i, option)| {
+
+    let mut warnings = Vec::new();
+    for (item, i, option) in all_options(wire) {
         let len = option.data.len();
-        let too_long =
-            || format!("is {len} bytes long and never fits in a response; raise `answer_octets`");
-        let message = (len > room)
-            .then(too_long)
-            .or_else(|| dictionary.warning(option.code, &option.data))?;
-        Some(NetworkError {
-            item,
-            field: "options",
-            option: Some(i),
-            message,
-        })
-    });
-    warnings.collect()
+        let message = if len > room {
+            Some(format!(
+                "is {len} bytes long and never fits in a response; raise `answer_octets`"
+            ))
+        } else {
+            dictionary.warning(option.code, &option.data)
+        };
+        if let Some(message) = message {
+            warnings.push(NetworkError {
+                item,
+                field: "options",
+                option: Some(i),
+                message,
+            });
+        }
+    }
+    warnings
 }
 
 /// Every option, with its item and its index within that item.
@@ -85,6 +91,7 @@ fn all_options(wire: &v1::Network) -> impl Iterator<Item = (Item, usize, &v1::Dh
                 .enumerate()
                 .map(|(i, host)| (Item::Host(i), host.options.as_ref())),
         );
+
     scopes.flat_map(|(item, options)| {
         let options = options
             .into_iter()

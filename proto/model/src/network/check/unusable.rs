@@ -35,13 +35,10 @@ pub(super) fn warnings(network: &Network) -> Vec<NetworkError> {
 }
 
 fn relays(network: &Network, warn: Warn<'_>) {
-    let check_source = |relay: Prefix| {
-        (relay.ip().is_multicast() || relay == Prefix::address(0))
-            .then(|| format!("no relay can send from {relay}; use the relay's own address"))
-    };
     for message in network.relays.iter().copied().filter_map(check_source) {
         warn(Item::Global, "relays", message);
     }
+
     let allowed = outermost(&network.relays);
     for (i, link) in network.links.iter().enumerate() {
         for bits in link.selectors.iter().filter_map(|selector| selector.relay) {
@@ -59,6 +56,11 @@ fn relays(network: &Network, warn: Warn<'_>) {
     }
 }
 
+fn check_source(relay: Prefix) -> Option<String> {
+    (relay.ip().is_multicast() || relay == Prefix::address(0))
+        .then(|| format!("no relay can send from {relay}; use the relay's own address"))
+}
+
 /// A selector never matches if an earlier link's selector has a subset of its conditions.
 fn selectors(network: &Network, warn: Warn<'_>) {
     let mut earlier: BTreeMap<[&[u8]; 5], &str> = BTreeMap::new();
@@ -67,6 +69,8 @@ fn selectors(network: &Network, warn: Warn<'_>) {
             .selectors
             .iter()
             .map(|selector| selector_fields(selector).map(|(_, value)| value));
+
+        // Each bit of the mask keeps one of the five conditions.
         let mut subsets = own.clone().flat_map(|fields| {
             (1..32).map(move |mask| {
                 std::array::from_fn(|at| if mask >> at & 1 == 1 { fields[at] } else { &[] })
@@ -79,6 +83,7 @@ fn selectors(network: &Network, warn: Warn<'_>) {
             );
             warn(Item::Link(i), "select", message);
         }
+
         for fields in own {
             earlier.entry(fields).or_insert(&link.name);
         }
@@ -93,6 +98,7 @@ fn classes(network: &Network, warn: Warn<'_>) {
         .map(|class| class.name.as_str())
         .collect();
     let decisive = decisive(network);
+
     let dropped = || network.classes.iter().filter(|class| class.drop);
     let is_dropped: Vec<Expression> = dropped()
         .filter_map(|class| Expression::parse(&format!("member('{}')", class.name), &names).ok())
@@ -101,6 +107,7 @@ fn classes(network: &Network, warn: Warn<'_>) {
         .filter(|class| class.tests.is_empty())
         .flat_map(|class| &class.expression);
     let excluded: Vec<&Expression> = drop_tests.chain(&is_dropped).collect();
+
     let cost = 1 + decisive
         .iter()
         .flatten()
@@ -108,6 +115,8 @@ fn classes(network: &Network, warn: Warn<'_>) {
         .map(|test| test.uses.size)
         .sum::<usize>();
     let mut attempts = 0..EFFORT_MAX / cost;
+
+    // There is a contradiction only if every combination of classes is impossible.
     let mut contradiction = |link: &Link, pool_classes: &[String]| {
         let mut message = None;
         for on_link in alternatives(&link.classes) {
@@ -127,6 +136,7 @@ fn classes(network: &Network, warn: Warn<'_>) {
         }
         message
     };
+
     for (i, link) in network.links.iter().enumerate() {
         let field = if link.classes.is_empty() {
             "name"
@@ -141,6 +151,7 @@ fn classes(network: &Network, warn: Warn<'_>) {
             );
         }
     }
+
     for (i, pool) in network
         .pools
         .iter()
@@ -175,11 +186,13 @@ fn pools(network: &Network, warn: Warn<'_>) {
         .filter(|pool| !pool.renew_only)
         .map(|pool| pool.link)
         .collect();
+
     for (i, pool) in network.pools.iter().enumerate() {
         if !open.contains(&pool.link) {
             let message = "is set on every pool of the link, so new clients get no lease without a reservation";
             warn(Item::Pool(i), "renew_only", message.to_owned());
         }
+
         let first = pool.geometry.prefix_at(0);
         let starts_there =
             |prefix: &Prefix| prefix.bits() == first.bits() && prefix.len_bits() < 127;
@@ -194,6 +207,7 @@ fn pools(network: &Network, warn: Warn<'_>) {
             );
             warn(Item::Pool(i), "addresses", message);
         }
+
         if pool.autonomy < AUTONOMY_MIN {
             let message = "can expire before the store extends it, which stops all assignments; use at least 1s";
             warn(Item::Pool(i), "autonomy", message.to_owned());
@@ -211,6 +225,7 @@ fn without_pools(network: &Network, warn: Warn<'_>) {
     let has_shared = shared
         .any(|options| !options.values.is_empty() || !options.computed.is_empty())
         || with_hosts.contains("");
+
     let links = || {
         network
             .links
@@ -218,6 +233,7 @@ fn without_pools(network: &Network, warn: Warn<'_>) {
             .enumerate()
             .filter(|(_, link)| network.is_without_pool(link.id))
     };
+
     for (i, link) in links() {
         let has_options = !link.options.values.is_empty() || !link.options.computed.is_empty();
         if !has_shared
@@ -233,6 +249,7 @@ fn without_pools(network: &Network, warn: Warn<'_>) {
             warn(Item::Link(i), "name", message);
         }
     }
+
     if links().next().is_none() {
         for (i, _) in network
             .relationships

@@ -35,6 +35,7 @@ impl Scan {
         if network.wire.merge_vendor_options.is_some() {
             return scan;
         }
+
         scan.visit(Item::Global, &network.options, None, &[Origin::Global]);
         for (i, link) in network.links.iter().enumerate() {
             scan.visit(
@@ -84,6 +85,7 @@ impl Scan {
                     message,
                 });
             }
+
             for origin in origins {
                 self.seen.extend(
                     sub_options(&value.data).map(|(code, _)| (*origin, value.key().1, code)),
@@ -103,6 +105,7 @@ impl Scan {
         if code != VENDOR_OPTS || options.unsets(key, None) {
             return None;
         }
+
         let from = |origin| {
             self.seen
                 .range((origin, enterprise, 0)..=(origin, enterprise, u16::MAX))
@@ -119,6 +122,7 @@ impl Scan {
             ))
             .chain(from(Origin::Class))
             .find(is_added)?;
+
         Some(format!(
             "vendor options are merged, so unlike in release 0.2.0, clients can also receive sub-option \
              {added} of enterprise {enterprise} from another scope; set `merge_vendor_options = true` under \
@@ -141,6 +145,7 @@ impl Network {
         if scan.seen.is_empty() {
             return Vec::new();
         }
+
         let warning = |host: &Arc<Host>| {
             let options = &host.settings().options;
             let warning = |value| scan.warning(options, value, self.link_named(host.key.link()));
