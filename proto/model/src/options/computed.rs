@@ -26,17 +26,18 @@ impl Dictionary {
         if entries.is_empty() || is_valid(value.clone()) {
             return Some(value);
         }
+
         if let [(key, Value::Text(expression))] = entries.as_slice()
             && key == "expression"
         {
-            let (path, expression) = (Some(parsed), expression.clone());
             computed.push(ComputedOption {
-                path,
-                expression,
+                path: Some(parsed),
+                expression: expression.clone(),
                 ..ComputedOption::default()
             });
             return None;
         }
+
         let mut rest = Vec::new();
         for (key, value) in entries {
             let is_valid = |value| is_valid(Value::Table(vec![(key.clone(), value)]));
@@ -75,6 +76,7 @@ impl Dictionary {
             None | Some(Type::Record { .. } | Type::SubOptions { .. }) => result.to_vec(),
             Some(ty) => encode(ty, &value_of(ty, result)?).ok()?,
         };
+
         let mut data = path
             .enterprise
             .map(|number| number.to_be_bytes().to_vec())
@@ -84,6 +86,7 @@ impl Dictionary {
             data.extend(u16::try_from(payload.len()).ok()?.to_be_bytes());
         }
         data.extend(payload);
+
         self.check(path.code, &data).ok()?;
         Some(OptionValue {
             code: path.code.try_into().ok()?,
@@ -98,11 +101,8 @@ fn value_of(ty: &Type, result: &[u8]) -> Option<Value> {
     let text = str::from_utf8(result).ok();
     Some(match ty {
         Type::Integer { signed, .. } => {
-            let mut bytes = [if *signed && *result.first()? >= 0x80 {
-                0xff
-            } else {
-                0
-            }; 8];
+            let is_negative = *signed && *result.first()? >= 0x80;
+            let mut bytes = if is_negative { [0xff; 8] } else { [0; 8] };
             bytes[8_usize.checked_sub(result.len())?..].copy_from_slice(result);
             Value::Integer(i64::from_be_bytes(bytes))
         }

@@ -152,6 +152,7 @@ fn read_prefix(data: &mut &[u8]) -> Result<Value, DecodeError> {
     if len > 128 {
         return Err(DecodeError::PrefixLength(len));
     }
+
     let mut bytes = [0; 16];
     let significant = take(data, usize::from(len).div_ceil(8))?;
     bytes[..significant.len()].copy_from_slice(significant);
@@ -182,6 +183,7 @@ fn read_name(data: &mut &[u8]) -> Result<String, DecodeError> {
             .map_err(|_| DecodeError::UnreadableName)?;
         labels.push(label);
     }
+
     let name = labels.join(".");
     // `encode_name` validates the characters. A label containing a dot would re-encode as several labels.
     let encoded = encode_name(&name).map_err(DecodeError::InvalidName)?;
@@ -205,11 +207,13 @@ fn read_record(fields: &[Field], required: usize, data: &mut &[u8]) -> Result<Va
         let value = read(&field.ty, data).map_err(|error| error.inside(step))?;
         values.push((field.name.clone(), value));
     }
+
     if fields.iter().all(|field| field.name.is_none()) {
         return Ok(Value::List(
             values.into_iter().map(|(_, value)| value).collect(),
         ));
     }
+
     let shown = fields
         .iter()
         .zip(values)
@@ -253,8 +257,10 @@ fn read_sub_options(
         }
         instances.push((code, content));
     }
+
     let codes: Vec<u16> = instances.iter().map(|(code, _)| *code).collect();
     check_counts(known, exactly_one, &codes).map_err(DecodeError::Count)?;
+
     let mut entries = Vec::new();
     for same in instances.chunk_by(|a, b| a.0 == b.0) {
         let code = same[0].0;
@@ -267,6 +273,7 @@ fn read_sub_options(
                 None => Value::Text(format_bytes(content)),
             });
         }
+
         let is_list = sub.map_or(values.len() > 1, |sub| {
             matches!(sub.count, Count::Any | Count::AtLeastOne)
         });

@@ -4,10 +4,9 @@
 use super::catalogue::{self, Entry, Multiplicity, VENDOR_OPTS, enterprise_of};
 use super::decode::decode;
 use super::encode::{EMPTY, encode, encode_untyped, map_items};
-use super::error::{OptionError, Step, ValueError};
+use super::error::{OptionError, PathError, Step, ValueError};
 use super::grammar::{Count, SubOption, Type};
 use super::rules::{self, rule_for, strict_rule_for};
-use super::unset::PathError;
 use super::value::{Value, format_bytes};
 use leasehold_proto::types::nearest;
 use leasehold_proto::v1;
@@ -118,6 +117,7 @@ impl Dictionary {
                 }),
             }
         }
+
         if definitions.len() > DEFINITIONS_MAX {
             let message = format!(
                 "too many option definitions: {} (the limit is {DEFINITIONS_MAX})",
@@ -129,6 +129,7 @@ impl Dictionary {
                 message,
             });
         }
+
         dictionary.vendor = vendor_types(&dictionary.custom);
         if errors.is_empty() {
             Ok(dictionary)
@@ -150,6 +151,7 @@ impl Dictionary {
             );
             return Err(("name", message));
         }
+
         let code =
             u16::try_from(raw.code).map_err(|_| ("code", "must be at most 65535".to_owned()))?;
         let mut same_space = self
@@ -166,6 +168,7 @@ impl Dictionary {
                 ),
             ));
         }
+
         if raw.enterprise.is_none() {
             if !catalogue::may_be_defined(name) || KEYWORDS.contains(&name.as_str()) {
                 return Err(("name", reserved_name_message(name)));
@@ -186,6 +189,7 @@ impl Dictionary {
                 ));
             }
         }
+
         let ty = Type::parse(&raw.r#type).map_err(|error| ("type", error.to_string()))?;
         Ok(Custom {
             name: name.clone(),
@@ -224,6 +228,7 @@ impl Dictionary {
         {
             return Ok(Cow::Borrowed(ty));
         }
+
         Type::parse(entry.ty)
             .map(Cow::Owned)
             .map_err(|error| error.to_string())
@@ -240,6 +245,7 @@ impl Dictionary {
                 .find(is_sub_option)
                 .map(|custom| Cow::Borrowed(&custom.ty));
         }
+
         match self.by_code(path.code.try_into().ok()?)? {
             Definition::Custom(custom) => Some(Cow::Borrowed(&custom.ty)),
             Definition::Standard(entry) if entry.multiplicity == Multiplicity::ByEnterprise => {
@@ -303,11 +309,10 @@ impl Dictionary {
             data,
         };
         match (entry.multiplicity, value) {
-            (Multiplicity::Once, value) => Ok(vec![instance(encode_one(
-                entry,
-                self.type_of(entry, None)?.as_ref(),
-                value,
-            )?)]),
+            (Multiplicity::Once, value) => {
+                let ty = self.type_of(entry, None)?;
+                Ok(vec![instance(encode_one(entry, &ty, value)?)])
+            }
             (Multiplicity::Repeated, Value::List(values)) if values.is_empty() => {
                 Err(EMPTY.to_owned().into())
             }
@@ -349,6 +354,7 @@ impl Dictionary {
             .ok()
             .filter(|number| number.to_string() == key);
         let number = number.ok_or_else(|| "is not an enterprise number".to_owned())?;
+
         let mut data = number.to_be_bytes().to_vec();
         data.extend(encode(self.type_of(entry, Some(number))?.as_ref(), value)?);
         Ok(data)
@@ -376,6 +382,7 @@ impl Dictionary {
             if instances[..i].iter().any(|before| before.code == code) {
                 continue;
             }
+
             let group: Vec<&[u8]> = instances
                 .iter()
                 .filter(|other| other.code == code)
@@ -437,6 +444,22 @@ impl Dictionary {
         })
     }
 
+    /// The inverse of [`Self::parse_path`].
+    #[must_use]
+    pub fn path_text(&self, path: &v1::OptionPath) -> String {
+        let name = |enterprise, code: u32| {
+            let known = self
+                .names(enterprise)
+                .find(|(known, _)| u32::from(*known) == code);
+            known.map_or_else(|| code.to_string(), |(_, name)| name.to_owned())
+        };
+
+        let mut parts = vec![name(None, path.code)];
+        parts.extend(path.enterprise.map(|number| number.to_string()));
+        parts.extend(path.sub_option.map(|code| name(path.enterprise, code)));
+        parts.join(".")
+    }
+
     /// Whether a scope may repeat this code. Instances for different enterprises are not repetitions.
     #[must_use]
     pub fn is_repeatable(&self, code: u16) -> bool {
@@ -459,6 +482,7 @@ impl Dictionary {
         let Ok(known) = u16::try_from(code) else {
             return Ok(());
         };
+
         let outcome = match (catalogue::newly_reserved(known), self.by_code(known)) {
             (Some(reserved), _) => Err(format!("cannot be configured: {}", reserved.description)),
             (None, Some(Definition::Standard(entry))) => check_strict(entry, data),
@@ -470,8 +494,10 @@ impl Dictionary {
     /// Explains why clients would ignore a valid value, if a reason is known.
     pub fn warning(&self, code: u32, data: &[u8]) -> Option<String> {
         let code = u16::try_from(code).ok()?;
-        matches!(self.by_code(code), Some(Definition::Standard(_)))
-            .then(|| rules::warning(code, data))?
+        match self.by_code(code)? {
+            Definition::Standard(_) => rules::warning(code, data),
+            Definition::Custom(_) => None,
+        }
     }
 
     fn check_value(&self, code: u32, data: &[u8]) -> Result<(), String> {
@@ -486,6 +512,7 @@ impl Dictionary {
                 "is {len} bytes long; at most {DATA_LEN_MAX} fit in a response"
             ));
         }
+
         match self.by_code(code) {
             None => Ok(()),
             Some(Definition::Custom(custom)) => check_type(&custom.ty, data).map(drop),
@@ -508,23 +535,19 @@ impl Dictionary {
 /// Returns the field and reason if a proposed definition is refused. Active configurations are exempt.
 #[must_use]
 pub fn new_definition_error(definition: &v1::OptionDefinition) -> Option<(&'static str, String)> {
-    let reserved = u16::try_from(definition.code)
-        .ok()
-        .and_then(catalogue::newly_reserved);
-    match reserved {
-        _ if definition.enterprise.is_some() => None,
-        _ if catalogue::by_name(&definition.name).is_some() => {
-            Some(("name", reserved_name_message(&definition.name)))
-        }
-        Some(reserved) => Some((
-            "code",
-            format!(
-                "{} cannot be configured: {}",
-                definition.code, reserved.description
-            ),
-        )),
-        None => None,
+    if definition.enterprise.is_some() {
+        return None;
     }
+    if catalogue::by_name(&definition.name).is_some() {
+        return Some(("name", reserved_name_message(&definition.name)));
+    }
+
+    let code = u16::try_from(definition.code).ok()?;
+    let reserved = catalogue::newly_reserved(code)?;
+    Some((
+        "code",
+        format!("{code} cannot be configured: {}", reserved.description),
+    ))
 }
 
 fn reserved_name_message(name: &str) -> String {
@@ -536,6 +559,7 @@ fn check_strict(entry: &Entry, data: &[u8]) -> Result<(), String> {
     let Some(rule) = strict_rule_for(entry.code) else {
         return Ok(());
     };
+
     let ty = Type::parse(entry.ty).map_err(|error| error.to_string())?;
     let value = decode(&ty, data).map_err(|error| error.to_string())?;
     rule(&value).map_err(|error| error.to_string())
@@ -552,27 +576,26 @@ fn vendor_types(custom: &[Custom]) -> BTreeMap<u32, Type> {
     } in custom
     {
         if let Some(enterprise) = enterprise {
-            let (name, ty) = (name.clone(), ty.clone());
             let sub = SubOption {
                 code: *code,
-                name,
+                name: name.clone(),
                 count: Count::AtMostOne,
-                ty,
+                ty: ty.clone(),
             };
             subs.entry(*enterprise).or_default().push(sub);
         }
     }
-    let sorted = |(enterprise, mut known): (u32, Vec<SubOption>)| {
+
+    let mut types = BTreeMap::new();
+    for (enterprise, mut known) in subs {
         known.sort_by_key(|sub| sub.code);
-        (
-            enterprise,
-            Type::SubOptions {
-                known,
-                exactly_one: false,
-            },
-        )
-    };
-    subs.into_iter().map(sorted).collect()
+        let ty = Type::SubOptions {
+            known,
+            exactly_one: false,
+        };
+        types.insert(enterprise, ty);
+    }
+    types
 }
 
 /// The data for one value of an option in the catalogue.

@@ -152,6 +152,7 @@ fn write_prefix4(text: &str, out: &mut Vec<u8>) -> Result<(), String> {
             "{address}/{len} has host bits set; set them to zero"
         ));
     }
+
     out.push(len);
     out.extend(address.octets());
     Ok(())
@@ -177,6 +178,7 @@ pub fn encode_name(name: &str) -> Result<Vec<u8>, DomainNameError> {
             _ => return Err(DomainNameError::InvalidLabel(name.to_owned())),
         }
     }
+
     out.push(0);
     if out.len() > 255 {
         Err(DomainNameError::TooLong(name.to_owned()))
@@ -210,6 +212,7 @@ fn field_values<'v>(
         }
         return Ok((0..fields.len()).map(|i| values.get(i)).collect());
     }
+
     let names = || fields.iter().filter_map(|field| field.name.as_deref());
     let Value::Table(entries) = value else {
         let list = names().collect::<Vec<_>>().join(", ");
@@ -224,6 +227,7 @@ fn field_values<'v>(
             return Err(format!("unknown field `{key}`; expected one of {list}"));
         }
     }
+
     let find = |name: &str| {
         entries
             .iter()
@@ -245,6 +249,7 @@ fn write_record(
     let values = field_values(fields, required, value)?;
     let has_optional = values[required..].iter().any(Option::is_some);
     let written = if has_optional { fields.len() } else { required };
+
     for (i, (field, value)) in fields.iter().zip(values).take(written).enumerate() {
         let step = field.name.clone().map_or(Step::Field(i), Step::Key);
         match (value, &field.ty) {
@@ -275,6 +280,7 @@ fn write_sub_options(
     let Value::Table(entries) = value else {
         return Err(type_error("a table of sub-options by name or code", value).into());
     };
+
     let mut instances: Vec<(u16, Vec<u8>)> = Vec::new();
     let mut from = 0;
     for (key, value) in entries {
@@ -286,9 +292,9 @@ fn write_sub_options(
             indexes.find(|at| known[*at].name == *key)
         };
         from = at.map_or(from, |at| at + 1);
-        let by_name = at.map(|at| &known[at]);
-        let (code, data) = match by_name {
-            Some(sub) => (sub.code, known_instances(sub, value)),
+
+        let (code, data) = match at {
+            Some(at) => (known[at].code, known_instances(&known[at], value)),
             None => (
                 unknown_code(known, exactly_one, key)?,
                 encode_untyped(value),
@@ -297,9 +303,11 @@ fn write_sub_options(
         let data = data.map_err(|error| error.inside(Step::Key(key.clone())))?;
         instances.extend(data.into_iter().map(|data| (code, data)));
     }
+
     instances.sort_by_key(|(code, _)| *code);
     let codes: Vec<u16> = instances.iter().map(|(code, _)| *code).collect();
     check_counts(known, exactly_one, &codes).map_err(ValueError::new)?;
+
     for (code, data) in instances {
         let len =
             u16::try_from(data.len()).map_err(|_| format!("sub-option {code} is too long"))?;
@@ -323,6 +331,7 @@ fn unknown_code(known: &[SubOption], exactly_one: bool, key: &str) -> Result<u16
             .collect::<Vec<_>>()
             .join(", ")
     };
+
     // Accept only the canonical spelling, so that a code cannot appear twice.
     let code = key
         .parse::<u16>()
@@ -359,6 +368,7 @@ pub(super) fn check_counts(
             names: known.iter().map(|sub| sub.name.clone()).collect(),
         });
     }
+
     let required = known.iter().filter(|sub| sub.count.is_required());
     for sub in required {
         if codes.binary_search(&sub.code).is_err() {
@@ -367,6 +377,7 @@ pub(super) fn check_counts(
             });
         }
     }
+
     for same in codes.chunk_by(|a, b| a == b).filter(|same| same.len() > 1) {
         if let Some(sub) = SubOption::by_code(known, same[0]).filter(|sub| !sub.count.is_list()) {
             return Err(CountError::Repeated {
@@ -409,6 +420,7 @@ fn encode_untyped_one(value: &Value) -> Result<Vec<u8>, ValueError> {
         let expected = "a table with `type` and `value`, or bytes (\"0x0102\" or plain text)";
         return parse_bytes(text(value, expected)?).map_err(ValueError::new);
     };
+
     match &entries[..] {
         [(a, ty), (b, value)] | [(b, value), (a, ty)] if a == "type" && b == "value" => {
             let parsed = text(ty, "a type")

@@ -68,6 +68,26 @@ impl fmt::Display for ValueError {
 
 impl std::error::Error for ValueError {}
 
+/// A path that does not refer to a configurable option.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum PathError {
+    #[error("expected OPTION, vendor_class.ENTERPRISE or vendor_options.ENTERPRISE[.SUB_OPTION]")]
+    Malformed,
+    #[error("code {0} exceeds the maximum of 65535")]
+    CodeTooLarge(u32),
+    #[error("option {code} cannot be configured: {description}")]
+    Reserved {
+        code: u16,
+        description: &'static str,
+    },
+    #[error("unknown option; define it with [[option]], or set it by code under `raw`")]
+    UnknownOption,
+    #[error("unknown option: did you mean `{suggestion}`?")]
+    MisspeltOption { suggestion: String },
+    #[error("unknown sub-option; use its code, or define it with [[option]]")]
+    UnknownSubOption,
+}
+
 /// An invalid option value.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("option {code}: {message}")]

@@ -29,8 +29,8 @@ pub use dictionary::{
     DATA_LEN_MAX, DecodedOptions, DefinitionError, Dictionary, Instance, new_definition_error,
 };
 pub use encode::{CountError, DomainNameError, encode, encode_name};
-pub use error::{OptionError, Step, ValueError};
+pub use error::{OptionError, PathError, Step, ValueError};
 pub(crate) use scope::sub_options;
 pub use scope::{OptionValue, Options, inherit_data, stored_options};
-pub use unset::{PathError, check_path};
+pub use unset::check_path;
 pub use value::{HexError, Value, format_bytes, parse_bytes};

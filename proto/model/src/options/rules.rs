@@ -19,13 +19,7 @@ pub(super) fn rule_for(code: u16) -> Option<Rule> {
 /// An additional rule that applies only to proposed configurations.
 pub(super) fn strict_rule_for(code: u16) -> Option<Rule> {
     match code {
-        95 => Some(|value| {
-            let len = prefix_len(value, "default_mapping").filter(|len| *len > 96);
-            let refused = |len| {
-                format!("is /{len}, but must be /96 or shorter to leave room for an IPv4 address")
-            };
-            len.map_or(Ok(()), |len| key_error("default_mapping", refused(len)))
-        }),
+        95 => Some(default_mapping),
         113 => Some(embedding),
         _ => None,
     }
@@ -51,12 +45,24 @@ pub(super) fn warning(code: u16, data: &[u8]) -> Option<String> {
         63 => (16, "a complete location (RFC 6225)"),
         _ => return None,
     };
+
     let len = data.len();
     (len < min_len).then(|| {
         format!(
             "is {len} bytes long, but needs at least {min_len} for {what}; clients will ignore it"
         )
     })
+}
+
+/// Checks that MAP-T's default mapping rule can embed an IPv4 address.
+fn default_mapping(value: &Value) -> Result<(), ValueError> {
+    match prefix_len(value, "default_mapping") {
+        Some(len) if len > 96 => key_error(
+            "default_mapping",
+            format!("is /{len}, but must be /96 or shorter to leave room for an IPv4 address"),
+        ),
+        _ => Ok(()),
+    }
 }
 
 /// Checks the prefixes used to embed IPv4 addresses, where `::/0` means unused (RFC 8115 §3).
@@ -70,6 +76,7 @@ fn embedding(value: &Value) -> Result<(), ValueError> {
             "/32, /40, /48, /56, /64 or /96",
         ),
     ];
+
     for (name, allowed, expected) in lens {
         if let Some(len) = prefix_len(value, name).filter(|len| !allowed.contains(len)) {
             return key_error(
@@ -111,22 +118,23 @@ fn softwire(value: &Value) -> Result<(), ValueError> {
 /// The PSID must be left-aligned, zero-padded, and fit in a port number after the offset (RFC 7598 §4.5).
 fn port_parameters(value: &Value) -> Result<(), ValueError> {
     const PORT_BITS: i64 = 16;
-    let (offset, len, psid) = (
-        number(value, "offset"),
-        number(value, "psid_length"),
-        number(value, "psid"),
-    );
+
+    let offset = number(value, "offset");
+    let len = number(value, "psid_length");
+    let psid = number(value, "psid");
     if offset + len > PORT_BITS {
         let message = format!(
             "{len} bits at offset {offset} do not fit in a {PORT_BITS}-bit port number (RFC 7598 §4.5)"
         );
         return key_error("psid_length", message);
     }
+
     let padding = PORT_BITS - len;
     let masked = psid >> padding << padding;
     if psid == masked {
         return Ok(());
     }
+
     let message = if len == 0 {
         "must be 0 when `psid_length` is 0 (RFC 7598 §4.5)".to_owned()
     } else {

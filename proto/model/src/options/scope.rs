@@ -79,10 +79,9 @@ impl Options {
             data: o.data.clone(),
             forced: o.forced,
         };
-        let (options, unset) = (self.values.iter().map(wire).collect(), self.unset.clone());
         (!self.is_empty()).then(|| v1::DhcpOptions {
-            options,
-            unset,
+            options: self.values.iter().map(wire).collect(),
+            unset: self.unset.clone(),
             computed: self.computed.clone(),
             ..Default::default()
         })
@@ -108,6 +107,7 @@ impl Options {
                     merge,
                 )
             };
+
             let mut is_overridden = false;
             for (own, value) in self
                 .values
@@ -119,6 +119,7 @@ impl Options {
                 value.forced |= inherited.forced;
                 is_overridden = true;
             }
+
             if !is_overridden && let Some(data) = data(None) {
                 values.push(OptionValue {
                     data: data.into_owned(),
@@ -126,6 +127,7 @@ impl Options {
                 });
             }
         }
+
         Self {
             values,
             unset: [&self.unset[..], &below.unset].concat(),
@@ -144,19 +146,24 @@ pub fn inherit_data<'a>(
     inherited: Option<Cow<'a, [u8]>>,
     merge: bool,
 ) -> Option<Cow<'a, [u8]>> {
+    let (option_code, enterprise) = key;
+    let is_vendor_opts = option_code == VENDOR_OPTS;
     let is_unset = |sub_option| unset.iter().any(|path| path.covers(key, sub_option));
-    let is_replaced = own.is_some() && !(merge && key.0 == VENDOR_OPTS);
+
+    let is_replaced = own.is_some() && !(merge && is_vendor_opts);
     let inherited = match inherited {
         Some(inherited) if !is_replaced && !is_unset(None) => inherited,
         _ => return own.map(Cow::Borrowed),
     };
+
     let loses_sub_option =
-        || key.0 == VENDOR_OPTS && sub_options(&inherited).any(|(code, _)| is_unset(Some(code)));
+        || is_vendor_opts && sub_options(&inherited).any(|(code, _)| is_unset(Some(code)));
     if own.is_none() && (unset.is_empty() || !loses_sub_option()) {
         return Some(inherited);
     }
+
     let mut data = Vec::with_capacity(inherited.len() + own.map_or(0, <[u8]>::len));
-    data.extend(key.1.to_be_bytes());
+    data.extend(enterprise.to_be_bytes());
     // Validation ensures that both lists are in code order.
     let mut remaining = sub_options(own.unwrap_or_default()).peekable();
     for (code, bytes) in sub_options(&inherited).filter(|(code, _)| !is_unset(Some(*code))) {
@@ -170,6 +177,8 @@ pub fn inherit_data<'a>(
     for (_, bytes) in remaining {
         data.extend(bytes);
     }
+
+    // An inherited option is dropped if only its enterprise number is left.
     (own.is_some() || data.len() > size_of::<u32>()).then_some(Cow::Owned(data))
 }
 

@@ -2,28 +2,9 @@
 
 use super::catalogue::{self, VENDOR_CLASS, VENDOR_OPTS};
 use super::dictionary::Dictionary;
+use super::error::PathError;
 use super::value::Value;
 use leasehold_proto::v1::OptionPath;
-
-/// A path that does not refer to a configurable option.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum PathError {
-    #[error("expected OPTION, vendor_class.ENTERPRISE or vendor_options.ENTERPRISE[.SUB_OPTION]")]
-    Malformed,
-    #[error("code {0} exceeds the maximum of 65535")]
-    CodeTooLarge(u32),
-    #[error("option {code} cannot be configured: {description}")]
-    Reserved {
-        code: u16,
-        description: &'static str,
-    },
-    #[error("unknown option; define it with [[option]], or set it by code under `raw`")]
-    UnknownOption,
-    #[error("unknown option: did you mean `{suggestion}`?")]
-    MisspeltOption { suggestion: String },
-    #[error("unknown sub-option; use its code, or define it with [[option]]")]
-    UnknownSubOption,
-}
 
 /// Checks that the path refers to something that can be configured.
 pub fn check_path(path: &OptionPath) -> Result<(), PathError> {
@@ -35,11 +16,9 @@ pub fn check_path(path: &OptionPath) -> Result<(), PathError> {
             description: reserved.description,
         });
     }
-    match (
-        code,
-        path.enterprise,
-        path.sub_option.map(narrow).transpose()?,
-    ) {
+
+    let sub_option = path.sub_option.map(narrow).transpose()?;
+    match (code, path.enterprise, sub_option) {
         (_, None, None) | (VENDOR_CLASS, Some(_), None) | (VENDOR_OPTS, Some(_), _) => Ok(()),
         _ => Err(PathError::Malformed),
     }
@@ -53,6 +32,7 @@ impl Dictionary {
                 .ok()
                 .or_else(|| self.code_of(enterprise, name).map(u32::from))
         };
+
         let mut parts = text.splitn(3, '.');
         let name = parts.next().unwrap_or_default();
         let code = code_of(None, name).ok_or_else(|| self.unknown_option(name))?;
@@ -65,6 +45,7 @@ impl Dictionary {
             .next()
             .map(|name| code_of(enterprise, name).ok_or(PathError::UnknownSubOption))
             .transpose()?;
+
         let path = OptionPath {
             code,
             enterprise,
@@ -72,21 +53,6 @@ impl Dictionary {
         };
         check_path(&path)?;
         Ok(path)
-    }
-
-    /// The inverse of [`Self::parse_path`].
-    #[must_use]
-    pub fn path_text(&self, path: &OptionPath) -> String {
-        let name = |enterprise, code: u32| {
-            let known = self
-                .names(enterprise)
-                .find(|(known, _)| u32::from(*known) == code);
-            known.map_or_else(|| code.to_string(), |(_, name)| name.to_owned())
-        };
-        let mut parts = vec![name(None, path.code)];
-        parts.extend(path.enterprise.map(|number| number.to_string()));
-        parts.extend(path.sub_option.map(|code| name(path.enterprise, code)));
-        parts.join(".")
     }
 
     /// Moves the parts of a value that are `false` or empty to `unset`, and returns the rest. A part stays if its

@@ -48,6 +48,7 @@ pub fn parse_bytes(text: &str) -> Result<Vec<u8>, HexError> {
     let Some(digits) = text.strip_prefix("0x") else {
         return Ok(text.as_bytes().to_vec());
     };
+
     let pair = |pair: &[u8]| {
         let [high, low] = pair else { return None };
         u8::try_from(char::from(*high).to_digit(16)? * 16 + char::from(*low).to_digit(16)?).ok()

@@ -203,6 +203,7 @@ fn check_record(fields: &[Field], required: usize) -> Result<(), TypeError> {
     if named != 0 && named != fields.len() {
         return Err(TypeError::MixedFields);
     }
+
     for (i, field) in fields.iter().enumerate() {
         if field.ty.is_open_ended() && (i + 1 < fields.len()) {
             return Err(TypeError::OpenEndedField);
@@ -214,6 +215,7 @@ fn check_record(fields: &[Field], required: usize) -> Result<(), TypeError> {
         }
         field.ty.check()?;
     }
+
     if required < fields.len()
         && fields[required..]
             .iter()

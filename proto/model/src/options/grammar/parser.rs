@@ -14,6 +14,7 @@ impl Type {
         if text.len() > TEXT_LEN_MAX {
             return Err(TypeError::TooLong { max: TEXT_LEN_MAX });
         }
+
         let ty = parse(text)?;
         ty.check()?;
         Ok(ty)
@@ -78,6 +79,7 @@ impl<'t> Parser<'t> {
         if !word.starts_with(|c: char| c.is_ascii_lowercase()) {
             return None;
         }
+
         self.rest = rest;
         Some(word)
     }
@@ -92,6 +94,7 @@ impl<'t> Parser<'t> {
         if digits.is_empty() {
             return Ok(None);
         }
+
         self.rest = rest;
         digits
             .parse()
@@ -105,6 +108,7 @@ impl<'t> Parser<'t> {
         if self.depth > DEPTH_MAX {
             return Err(TypeError::TooDeep { max: DEPTH_MAX });
         }
+
         let mut fields = Vec::new();
         let mut required = None;
         loop {
@@ -122,10 +126,12 @@ impl<'t> Parser<'t> {
                 break;
             }
         }
+
         if let Some(close) = close {
             self.expect(close)?;
         }
         self.depth -= 1;
+
         match (&mut fields[..], required) {
             ([Field { name: None, .. }], None) => Ok(fields.swap_remove(0).ty),
             _ => Ok(Type::Record {
@@ -145,6 +151,7 @@ impl<'t> Parser<'t> {
                 ty: self.item()?,
             });
         }
+
         self.rest = before;
         Ok(Field {
             name: None,
@@ -172,6 +179,7 @@ impl<'t> Parser<'t> {
         if self.eat("{") {
             return self.sub_options(false);
         }
+
         self.skip_space();
         let at = self.rest;
         let Some(word) = self.word() else {
@@ -214,7 +222,9 @@ impl<'t> Parser<'t> {
         let count = 1_i64 << (8 * width);
         let lowest = if signed { -count / 2 } else { 0 };
         let highest = lowest + count - 1;
-        let (mut min, mut max) = (lowest, highest);
+
+        let mut min = lowest;
+        let mut max = highest;
         if self.eat("(") {
             min = self.bound()?.unwrap_or(lowest);
             self.expect("..")?;
@@ -224,6 +234,7 @@ impl<'t> Parser<'t> {
                 return Err(TypeError::InvalidBounds { min, max, width });
             }
         }
+
         Ok(Type::Integer {
             width,
             signed,
@@ -247,6 +258,7 @@ impl<'t> Parser<'t> {
         if self.depth > DEPTH_MAX {
             return Err(TypeError::TooDeep { max: DEPTH_MAX });
         }
+
         let mut known = Vec::new();
         if !self.eat("}") {
             loop {
@@ -257,6 +269,7 @@ impl<'t> Parser<'t> {
             }
             self.expect("}")?;
         }
+
         self.depth -= 1;
         known.sort_by_key(|sub: &SubOption| sub.code);
         Ok(Type::SubOptions { known, exactly_one })
@@ -268,6 +281,7 @@ impl<'t> Parser<'t> {
         };
         let code = u16::try_from(code).map_err(|_| TypeError::CodeTooLarge(code))?;
         let name = self.word().ok_or_else(|| self.unexpected())?.to_owned();
+
         let count = if self.eat("!") {
             Count::One
         } else if self.eat("*") {
@@ -277,6 +291,7 @@ impl<'t> Parser<'t> {
         } else {
             Count::AtMostOne
         };
+
         self.expect(":")?;
         Ok(SubOption {
             code,
