@@ -83,13 +83,8 @@ pub(super) fn network(
     unexpanded: Option<&v1::Unexpanded>,
 ) -> Result<Arc<Network>, ConvertError> {
     let mut network = Network::from_wire(raw).map_err(|errors| {
-        ConvertError::Network(
-            errors
-                .iter()
-                .map(ToString::to_string)
-                .collect::<Vec<_>>()
-                .join("; "),
-        )
+        let messages: Vec<String> = errors.iter().map(ToString::to_string).collect();
+        ConvertError::Network(messages.join("; "))
     })?;
     network.unexpanded = unexpanded.cloned();
     Ok(Arc::new(network))

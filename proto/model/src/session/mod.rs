@@ -1,7 +1,7 @@
 //! Validated messages between a frontend session and the store (docs/design/safety.md#message-ordering).
 //!
 //! The frontend sends batches, numbered within the session's epoch. A batch never changes once numbered. The store
-//! sends a stream in log order, plus out-of-band responses. `convert` translates to and from `session.proto`.
+//! sends a stream in log order, plus out-of-band responses. `wire` translates to and from `session.proto`.
 
 mod handover;
 mod predecessor;
@@ -122,13 +122,15 @@ impl Hello {
     /// `previous`, or as much of it as a frontend of release 0.2.0 or earlier reveals. Its pools could be anywhere.
     #[must_use]
     pub fn evidence(&self) -> Option<PreviousSession> {
-        self.previous.as_deref().cloned().or_else(|| {
-            (!self.resume_epoch.is_none()).then(|| PreviousSession {
-                epoch: self.resume_epoch,
-                index: self.resume_index,
-                spans: vec![(0, u128::MAX)],
-                ..PreviousSession::default()
-            })
+        if let Some(previous) = &self.previous {
+            return Some(PreviousSession::clone(previous));
+        }
+
+        Some(PreviousSession {
+            epoch: self.resume_epoch.known()?,
+            index: self.resume_index,
+            spans: vec![(0, u128::MAX)],
+            ..PreviousSession::default()
         })
     }
 }

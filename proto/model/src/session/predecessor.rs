@@ -64,13 +64,12 @@ impl JournalSummary {
         let Some(unapplied) = self.last_batch.0.checked_sub(applied.0) else {
             return false;
         };
-        match self
-            .nonces
-            .iter()
-            .rev()
-            .nth(usize::try_from(unapplied).unwrap_or(usize::MAX))
-        {
+
+        let from_end = usize::try_from(unapplied).unwrap_or(usize::MAX);
+        match self.nonces.iter().rev().nth(from_end) {
+            // The journal has the applied batch too, unless the nonces show another batch with that number.
             Some(own) => nonce == 0 || nonce == *own,
+            // Otherwise the journal must start right after it, or the batches in between would be lost.
             None => unapplied == self.nonces.len() as u64,
         }
     }

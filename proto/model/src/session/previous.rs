@@ -74,6 +74,7 @@ impl TryFrom<&v1::PreviousSession> for PreviousSession {
                 longest.try_into().unwrap_or(i64::MAX),
             ));
         }
+
         Ok(Self {
             cluster: ClusterId(raw.cluster_id),
             epoch: Epoch(raw.epoch),
