@@ -56,6 +56,7 @@ fn has_item(mut rest: &[u8], budget: &mut usize, mut predicate: impl FnMut(&[u8]
             return false;
         };
         *budget = remaining;
+
         let Some((len, tail)) = rest.split_first_chunk::<2>() else {
             return false;
         };
@@ -63,8 +64,12 @@ fn has_item(mut rest: &[u8], budget: &mut usize, mut predicate: impl FnMut(&[u8]
         else {
             return false;
         };
+
+        // Keep reading after a match, because a malformed item further on makes the whole option
+        // count as absent.
         found = found || predicate(item);
         rest = tail;
     }
+
     found
 }

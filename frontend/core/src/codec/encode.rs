@@ -113,6 +113,8 @@ impl<'b> Writer<'b> {
         if self.open.len() == OPEN_OPTIONS_MAX {
             return Err(EncodeError::NestedTooDeep);
         }
+
+        // The length is a placeholder until `end_option` fills it in.
         let [code_hi, code_lo] = code.to_be_bytes();
         self.raw(&[code_hi, code_lo, 0, 0])?;
         self.open.push(self.out.len());
@@ -123,6 +125,7 @@ impl<'b> Writer<'b> {
     pub fn end_option(&mut self) -> Result<(), EncodeError> {
         let data_start = self.open.pop().ok_or(EncodeError::NoOpenOption)?;
         let len_bytes = self.out.len() - data_start;
+
         let header = &mut self.out[data_start - OPTION_HEADER_LEN..data_start];
         let code = u16::from_be_bytes([header[0], header[1]]);
         let len =
@@ -141,6 +144,7 @@ impl<'b> Writer<'b> {
                 limit_bytes: self.limit_bytes,
             });
         }
+
         self.out
             .extend_from_slice([code, len].map(u16::to_be_bytes).as_flattened());
         self.out.extend_from_slice(data);
@@ -210,6 +214,7 @@ impl<'b> Writer<'b> {
         if len_bits > ADDRESS_LEN_BITS {
             return Err(EncodeError::BadPrefixLength { len_bits });
         }
+
         self.begin_option(opt::IA_PREFIX)?;
         self.raw(
             [times.preferred_secs, times.valid_secs]

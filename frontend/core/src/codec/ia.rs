@@ -108,6 +108,7 @@ impl<'a> Iterator for Leases<'a> {
         let option = self
             .options
             .find(|option| option.code == lease_option_code(kind))?;
+
         let mut lease = read_lease(kind, option.data)?;
         if self.clear_host_bits {
             lease.bits &= prefix_mask(lease.len_bits);
@@ -171,6 +172,7 @@ pub(super) fn read_ia<'a>(
         .ok_or(Discard::BadOptionLength)?;
     let [i0, i1, i2, i3, a0, a1, a2, a3, b0, b1, b2, b3] = *header;
     let options = check_leases(kind, body, budget)?;
+
     Ok(IaParts {
         iaid: u32::from_be_bytes([i0, i1, i2, i3]),
         timers: Timers {

@@ -148,6 +148,7 @@ impl<'a> ClientMessage<'a> {
         let (transaction_id, body) = rest
             .split_first_chunk::<3>()
             .ok_or(Discard::TruncatedHeader)?;
+
         let mut message = ClientMessage {
             kind,
             transaction_id: TransactionId(*transaction_id),
@@ -164,6 +165,8 @@ impl<'a> ClientMessage<'a> {
             repeated_iaids: 0,
             options: Options::default(),
         };
+
+        // One bit for each singleton option code that has appeared.
         let mut singletons_seen: u128 = 0;
         let mut address_count = 0;
         let mut rest = body;
@@ -176,12 +179,15 @@ impl<'a> ClientMessage<'a> {
                 Err(reason) => return Err(reason),
             };
             check_client_option(option)?;
+
             match option.code {
                 opt::IA_NA => message.add_ia(IaKind::Na, option.data, budget)?,
                 opt::IA_PD => message.add_ia(IaKind::Pd, option.data, budget)?,
                 opt::IA_ADDR if kind == MessageKind::AddrRegInform => {
                     address_count += 1;
                     let registration = RegistrationOption::read(option.data, budget)?;
+
+                    // With several addresses, none is kept, so that `validate` rejects the message.
                     message.registration = if address_count == 1 {
                         Some(registration)
                     } else {
@@ -200,6 +206,7 @@ impl<'a> ClientMessage<'a> {
                 _ => {}
             }
         }
+
         message.options = Options::new_unchecked(&body[..body.len() - rest.len()]);
         Ok(message)
     }
@@ -241,6 +248,7 @@ impl<'a> ClientMessage<'a> {
         budget: &mut OptionBudget,
     ) -> Result<(), Discard> {
         let parts = read_ia(kind, data, budget)?;
+
         if self
             .ias
             .iter()
@@ -291,6 +299,7 @@ fn starts_known_option(bytes: &[u8]) -> bool {
     let Some(&[high, low, _, _]) = bytes.first_chunk() else {
         return false;
     };
+
     let code = u16::from_be_bytes([high, low]);
     is_singleton(code)
         || matches!(

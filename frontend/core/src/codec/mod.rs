@@ -52,6 +52,7 @@ pub fn decode(bytes: &[u8]) -> Result<Decoded<'_>, Discard> {
     if bytes.len() > wire::DATAGRAM_LEN_MAX {
         return Err(Discard::OversizedDatagram);
     }
+
     let mut budget = OptionBudget::new();
     if bytes.first() != Some(&wire::msg::RELAY_FORWARD) {
         return Ok(Decoded {
@@ -59,6 +60,7 @@ pub fn decode(bytes: &[u8]) -> Result<Decoded<'_>, Discard> {
             relay: None,
         });
     }
+
     let chain = RelayChain::decode(bytes, &mut budget)?;
     let message = ClientMessage::decode(chain.payload(), &mut budget)?;
     Ok(Decoded {

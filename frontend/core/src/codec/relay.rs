@@ -43,6 +43,7 @@ impl RelayHeader {
         let (&hop_count, addresses) = header.get(1..)?.split_first()?;
         let (link_address, rest) = addresses.split_first_chunk::<16>()?;
         let peer_address = rest.first_chunk::<16>()?;
+
         let header = RelayHeader {
             hop_count,
             link_address: Ipv6Addr::from(*link_address),
@@ -102,6 +103,7 @@ impl<'a> RelayChain<'a> {
         while chain.has_level()? {
             chain.payload = chain.unwrap_level(&mut budget)?.unwrap_or_default();
         }
+
         if chain.levels.is_empty() {
             Err(Discard::RelayWithoutMessage)
         } else {
@@ -142,6 +144,7 @@ impl<'a> RelayChain<'a> {
             supplied: Options::default(),
             options: Options::new_unchecked(body),
         };
+
         // Option 79 is valid only at the innermost level (SV-156), so each level overwrites the outer value.
         let mut client_link_layer = None;
         let mut payload = None;
@@ -170,6 +173,7 @@ impl<'a> RelayChain<'a> {
             };
             self.repeated_options = self.repeated_options.saturating_add(u16::from(repeated));
         }
+
         level.echo_request = echo_request.unwrap_or_default();
         level.supplied = supplied.unwrap_or_default();
         self.client_link_layer = client_link_layer;

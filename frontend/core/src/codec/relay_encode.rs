@@ -28,9 +28,13 @@ pub fn encode_relay_reply<'b>(
             out.option_u16(opt::RELAY_SOURCE_PORT, port)?;
         }
         echo(level, out)?;
+
         out.begin_option(opt::RELAY_MESSAGE)?;
     }
+
     inner(out)?;
+
+    // Close the Relay Message option of each level.
     for _ in chain.levels() {
         out.end_option()?;
     }
@@ -43,6 +47,7 @@ fn echo(level: &RelayLevel<'_>, out: &mut Writer<'_>) -> Result<(), EncodeError>
     if level.echo_request.is_empty() {
         return Ok(());
     }
+
     for RawOption { code, data } in level.options {
         let in_answer = matches!(
             code,
@@ -79,7 +84,10 @@ pub fn encode_relay_forward<'b>(
         }
         out.begin_option(opt::RELAY_MESSAGE)?;
     }
+
     inner(out)?;
+
+    // Close the Relay Message option of each level.
     for _ in levels {
         out.end_option()?;
     }

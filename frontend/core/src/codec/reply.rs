@@ -98,6 +98,7 @@ impl<'a> ServerMessage<'a> {
             msg::ADDR_REG_REPLY => ServerMessageKind::AddrRegReply,
             _ => return Err(Discard::UnsupportedMessage),
         };
+
         let mut budget = OptionBudget::new();
         let mut ias: SmallVec<[ServerIa<'a>; 4]> = SmallVec::new();
         let mut rest = body;
@@ -109,6 +110,7 @@ impl<'a> ServerMessage<'a> {
                 opt::STATUS_CODE if option.data.len() < 2 => return Err(Discard::BadOptionLength),
                 _ => continue,
             };
+
             if ias.len() == IAS_MAX {
                 return Err(Discard::TooManyIas);
             }
@@ -121,6 +123,7 @@ impl<'a> ServerMessage<'a> {
                 options: parts.options,
             });
         }
+
         let options = Options::new_unchecked(body);
         Ok(ServerMessage {
             kind,
@@ -163,6 +166,7 @@ pub fn unwrap_relay_reply(bytes: &[u8]) -> Result<RelayReply<'_>, Discard> {
     if first != msg::RELAY_REPLY {
         return Err(Discard::UnsupportedMessage);
     }
+
     let mut budget = OptionBudget::new();
     let mut reply = RelayReply {
         levels: SmallVec::new(),
@@ -172,6 +176,7 @@ pub fn unwrap_relay_reply(bytes: &[u8]) -> Result<RelayReply<'_>, Discard> {
         if reply.levels.len() == RELAY_LEVELS_MAX {
             return Err(Discard::RelayTooDeep);
         }
+
         let (header, body) = RelayHeader::split(reply.payload).ok_or(Discard::TruncatedHeader)?;
         let options = Options::parse(body, &mut budget)?;
         reply.payload = options
@@ -179,5 +184,6 @@ pub fn unwrap_relay_reply(bytes: &[u8]) -> Result<RelayReply<'_>, Discard> {
             .ok_or(Discard::RelayWithoutMessage)?;
         reply.levels.push(ReplyLevel { header, options });
     }
+
     Ok(reply)
 }

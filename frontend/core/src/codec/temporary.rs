@@ -43,6 +43,7 @@ impl<'a> ClientMessage<'a> {
     pub(crate) fn temporary_ias(&self) -> Result<SmallVec<[TemporaryIa<'a>; 2]>, Discard> {
         let mut budget = OptionBudget::new();
         let mut ias: SmallVec<[TemporaryIa<'a>; 2]> = SmallVec::new();
+
         for data in self.options.all(opt::IA_TA) {
             let ia = TemporaryIa::read(data, &mut budget)?;
             if ias.iter().any(|known| known.iaid == ia.iaid) {
@@ -53,6 +54,7 @@ impl<'a> ClientMessage<'a> {
             }
             ias.push(ia);
         }
+
         Ok(ias)
     }
 }

@@ -36,6 +36,7 @@ pub fn validate(message: &ClientMessage<'_>) -> Result<(), Discard> {
             if message.options.first(opt::ORO).is_some() {
                 return Err(Discard::OroInRegistration);
             }
+
             message
                 .registration
                 .map(|_| ())
