@@ -34,7 +34,7 @@ pub enum Cause {
 }
 
 impl Cause {
-    /// Every cause, in index order.
+    /// Every cause, in the order in which they are exported.
     pub const ALL: [Self; 11] = [
         Self::Bucket,
         Self::RangeOwner,
@@ -67,7 +67,7 @@ impl Cause {
         }
     }
 
-    /// Position in [`Cause::ALL`].
+    /// Position in [`Counters::answered`].
     #[must_use]
     pub const fn index(self) -> usize {
         self as usize
@@ -89,7 +89,7 @@ pub struct Counters {
     pub advertises: u64,
     /// Replies sent, Addr-reg-replies included.
     pub replies: u64,
-    /// Answers by cause, in the order of [`Cause::ALL`]. Excludes answers that waited for a lookup.
+    /// Answers by cause, at [`Cause::index`]. Excludes answers that waited for a lookup.
     pub answered: [u64; Cause::ALL.len()],
     /// Messages held for a possible takeover or a pending lookup.
     pub held: u64,

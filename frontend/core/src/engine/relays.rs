@@ -45,6 +45,7 @@ pub(super) fn check(
     if !is_listed && !network.relays.is_empty() {
         return Err(RelayRefusal::UnlistedRelay);
     }
+
     match interfaces
         .iter()
         .find(|i| i.index == packet.interface_index)
@@ -94,10 +95,18 @@ pub(super) struct IgnoredRelays {
 
 #[derive(Debug)]
 struct Sighting {
-    /// The interface, relay and outermost link-address, which are available without decoding the datagram.
-    key: (u32, u128, u128),
+    key: SightingKey,
     relay: IgnoredRelay,
     until: LocalTime,
+}
+
+/// The parts of a relayed datagram that are available without decoding it.
+#[derive(Debug, PartialEq, Eq)]
+struct SightingKey {
+    interface_index: u32,
+    relay: u128,
+    /// That of the outermost level, or 0 if the relay is not accepted.
+    link_address: u128,
 }
 
 impl IgnoredRelays {
@@ -115,22 +124,30 @@ impl IgnoredRelays {
         let Some(header) = RelayHeader::read(packet.bytes) else {
             return;
         };
+
         // If the relay is not accepted, its link-address does not matter.
         let link_bits = if verdict.is_ok() {
             header.link_address.to_bits()
         } else {
             0
         };
-        let key = (packet.interface_index, packet.source.to_bits(), link_bits);
+        let key = SightingKey {
+            interface_index: packet.interface_index,
+            relay: packet.source.to_bits(),
+            link_address: link_bits,
+        };
+
         self.known.retain(|sighting| now < sighting.until);
         if let Some(sighting) = self.known.iter_mut().find(|sighting| sighting.key == key) {
             sighting.until = now + REPORTED_FOR;
             sighting.relay.messages = sighting.relay.messages.saturating_add(1);
             return;
         }
+
         if self.known.len() >= REPORTED_MAX || self.unreported.len() >= REPORTED_MAX {
             return;
         }
+
         let reason = match verdict {
             Err(refusal) => IgnoreReason::Refused(refusal),
             Ok(()) => IgnoreReason::NoLink {
@@ -143,6 +160,7 @@ impl IgnoredRelays {
             reason,
             messages: 1,
         };
+
         self.known.push(Sighting {
             key,
             relay,
@@ -173,9 +191,7 @@ impl IgnoredRelays {
 fn innermost_link_address(bytes: &[u8]) -> Ipv6Addr {
     let decoded = decode(bytes).ok();
     let chain = decoded.as_ref().and_then(|decoded| decoded.relay.as_ref());
-    let levels = chain.map(RelayChain::levels).unwrap_or_default();
-    let mut addresses = levels.iter().rev().map(|level| level.header.link_address);
-    addresses
-        .find(|address| !address.is_unspecified())
-        .unwrap_or(Ipv6Addr::UNSPECIFIED)
+    chain
+        .and_then(RelayChain::link_level)
+        .map_or(Ipv6Addr::UNSPECIFIED, |level| level.header.link_address)
 }

@@ -88,6 +88,7 @@ impl PoolBudget {
         if self.new_leases == 0 {
             return Duration::ZERO;
         }
+
         self.rate
             .time_to_exhaust(self.new_leases)
             .map_or(self.autonomy_left, |duration| {
@@ -104,6 +105,7 @@ impl PoolBudget {
     ) -> Self {
         let link = leases.network().and_then(|network| network.link(pool.link));
         let may_assign = may_assign && !status.autonomy_left.is_zero();
+
         Self {
             pool: pool.id,
             name: pool.name.clone(),
@@ -137,6 +139,7 @@ pub struct PoolFigures {
 impl PoolFigures {
     pub(crate) fn new(now: LocalTime, leases: &Leases) -> Self {
         let statuses = leases.pool_statuses(now);
+
         let mut budgets = Vec::with_capacity(statuses.len());
         for status in statuses.iter() {
             if let Some(pool) = leases
@@ -152,6 +155,7 @@ impl PoolFigures {
                 ));
             }
         }
+
         Self {
             statuses,
             budgets: budgets.into(),

@@ -56,21 +56,24 @@ struct Levels {
 
 impl Levels {
     fn of(pool: &PoolBudget) -> Self {
-        let free_levels = FREE_BELOW_PERCENT.into_iter().chain([0]);
-        Self {
-            autonomy: if pool.autonomy_left == Duration::MAX {
-                0
-            } else {
-                let (left, all) = (pool.autonomy_left.as_millis(), pool.autonomy.as_millis());
-                AUTONOMY_BELOW_PERCENT
-                    .iter()
-                    .filter(|share| is_below(left, all, **share))
-                    .count()
-            },
-            free: free_levels
-                .filter(|share| is_below(pool.slots_free.into(), pool.slots_owned.into(), *share))
-                .count(),
-        }
+        let autonomy = if pool.autonomy_left == Duration::MAX {
+            0
+        } else {
+            let left = pool.autonomy_left.as_millis();
+            let all = pool.autonomy.as_millis();
+            AUTONOMY_BELOW_PERCENT
+                .iter()
+                .filter(|share| is_below(left, all, **share))
+                .count()
+        };
+
+        let free = FREE_BELOW_PERCENT
+            .into_iter()
+            .chain([0])
+            .filter(|share| is_below(pool.slots_free.into(), pool.slots_owned.into(), *share))
+            .count();
+
+        Self { autonomy, free }
     }
 }
 
@@ -102,6 +105,7 @@ impl Notices {
             StoreReachability::Reachable => None,
             StoreReachability::Unreachable { since, .. } => Some(since),
         };
+
         if let Some(outage) = self
             .outage
             .take_if(|outage| outage_start != Some(outage.since))
@@ -112,9 +116,11 @@ impl Notices {
                 lasted: end.saturating_since(outage.since),
             });
         }
+
         let Some(since) = outage_start.filter(|since| now.saturating_since(*since) >= GRACE) else {
             return notices;
         };
+
         let levels = budget
             .pools
             .iter()
@@ -129,36 +135,44 @@ impl Notices {
             notices.push(Notice::Unreachable);
             return notices;
         };
+
         let before = std::mem::replace(&mut outage.levels, levels);
         for pool in budget.pools.iter() {
             // For a new pool, every crossed threshold is reported.
             let reported = before.get(&pool.pool).copied().unwrap_or_default();
             let levels = outage.levels.entry(pool.pool).or_default();
             notices.extend(crossed(pool, reported, *levels));
+
             // Keep the worst level, so that a fluctuating value is reported only once.
             levels.autonomy = levels.autonomy.max(reported.autonomy);
             levels.free = levels.free.max(reported.free);
         }
+
         if now.saturating_since(outage.reported_at) >= LOG_INTERVAL {
             outage.reported_at = now;
             notices.push(Notice::StillUnreachable);
         }
+
         notices
     }
 }
 
+/// The notices for the thresholds that a pool has crossed since it was last reported.
 fn crossed(pool: &PoolBudget, reported: Levels, now: Levels) -> impl Iterator<Item = Notice> {
-    let lowest =
-        |shares: &[u8], level: usize| shares.get(level.wrapping_sub(1)).copied().unwrap_or(0);
     let autonomy = (now.autonomy > reported.autonomy).then(|| Notice::AutonomyBelow {
         pool: pool.name.clone(),
-        percent: lowest(&AUTONOMY_BELOW_PERCENT, now.autonomy),
+        percent: lowest_crossed(&AUTONOMY_BELOW_PERCENT, now.autonomy),
         left: pool.autonomy_left,
     });
     let free = (now.free > reported.free).then(|| Notice::FreeBelow {
         pool: pool.name.clone(),
-        percent: lowest(&FREE_BELOW_PERCENT, now.free),
+        percent: lowest_crossed(&FREE_BELOW_PERCENT, now.free),
         free: pool.slots_free,
     });
     autonomy.into_iter().chain(free)
+}
+
+/// The lowest threshold that a value is below, if it is below `level` of them. The level after the last is 0 %.
+fn lowest_crossed(thresholds: &[u8], level: usize) -> u8 {
+    thresholds.get(level.wrapping_sub(1)).copied().unwrap_or(0)
 }

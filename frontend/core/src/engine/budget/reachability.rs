@@ -26,20 +26,22 @@ pub struct ReachabilityTracker {
 impl ReachabilityTracker {
     /// Updates the state. Returns true on a transition from reachable to unreachable.
     pub fn update(&mut self, now: LocalTime, reachable: bool) -> bool {
-        let before = self.state;
-        match (before, reachable) {
-            (_, true) => self.state = Some(StoreReachability::Reachable),
-            (Some(StoreReachability::Unreachable { .. }), false) => {}
-            (_, false) => {
-                let was_reached = before.is_some();
-                self.state = Some(StoreReachability::Unreachable {
-                    since: now,
-                    was_reached,
-                });
-                return was_reached;
-            }
+        if reachable {
+            self.state = Some(StoreReachability::Reachable);
+            return false;
         }
-        false
+
+        // An outage that continues keeps its start time.
+        if matches!(self.state, Some(StoreReachability::Unreachable { .. })) {
+            return false;
+        }
+
+        let was_reached = self.state.is_some();
+        self.state = Some(StoreReachability::Unreachable {
+            since: now,
+            was_reached,
+        });
+        was_reached
     }
 
     /// The latest state. Initially unreachable since time zero.

@@ -25,39 +25,8 @@ impl SurvivalBudget {
     /// Describes the store's reachability, which clients can be served and for how long, and what happens afterwards.
     #[must_use]
     pub fn summary(&self) -> String {
-        let reason = self
-            .store_problem
-            .as_ref()
-            .map_or_else(String::new, |problem| format!(": {problem}"));
-        let mut parts = vec![match (self.store, self.unreachable_for()) {
-            (
-                StoreReachability::Unreachable {
-                    was_reached: true, ..
-                },
-                Some(duration),
-            ) => {
-                format!(
-                    "This frontend has been disconnected from the store for {}{reason}.",
-                    duration_text(duration)
-                )
-            }
-            // A node may have refused the session, so do not claim that the store was never reached.
-            (StoreReachability::Unreachable { .. }, Some(duration))
-                if self.store_problem.is_some() =>
-            {
-                format!(
-                    "This frontend has had no store session since it started {} ago{reason}.",
-                    duration_text(duration)
-                )
-            }
-            (StoreReachability::Unreachable { .. }, Some(duration)) => {
-                format!(
-                    "The store has not been reached since this frontend started {} ago.",
-                    duration_text(duration)
-                )
-            }
-            _ => "The store is reachable.".to_owned(),
-        }];
+        let mut parts = vec![self.describe_reachability()];
+
         if self.pools.is_empty() {
             parts.push(if self.serves_without_pools {
                 "This frontend has no pools and serves only options and host reservations."
@@ -69,12 +38,14 @@ impl SurvivalBudget {
             });
             return parts.join(" ");
         }
+
         if self.pools.iter().all(|pool| pool.new_leases == 0) {
             parts.push(self.why_no_new_clients());
         } else {
             parts.extend(self.describe_new_clients());
             parts.extend(self.describe_lookups());
         }
+
         parts.extend(self.describe_existing_leases());
         match self.unreported_leases {
             0 => {}
@@ -83,25 +54,52 @@ impl SurvivalBudget {
                 "{n} leases have not been reported to the store yet."
             )),
         }
+
         parts.extend(
             self.crowded
                 .iter()
                 .take(LINKS_LISTED_MAX)
                 .map(|link| link.summary()),
         );
+
         parts.join(" ")
+    }
+
+    fn describe_reachability(&self) -> String {
+        let StoreReachability::Unreachable { since, was_reached } = self.store else {
+            return "The store is reachable.".to_owned();
+        };
+
+        let duration = duration_text(self.as_of.saturating_since(since));
+        let reason = self
+            .store_problem
+            .as_ref()
+            .map_or_else(String::new, |problem| format!(": {problem}"));
+
+        if was_reached {
+            format!("This frontend has been disconnected from the store for {duration}{reason}.")
+        } else if self.store_problem.is_some() {
+            // A node may have refused the session, so do not claim that the store was never reached.
+            format!(
+                "This frontend has had no store session since it started {duration} ago{reason}."
+            )
+        } else {
+            format!("The store has not been reached since this frontend started {duration} ago.")
+        }
     }
 
     fn describe_lookups(&self) -> Option<String> {
         let pools = self.pools.iter().filter(|pool| pool.needs_lookup);
         let links = BTreeSet::from_iter(pools.map(|pool| pool.link.as_str()));
         let listed = Vec::from_iter(links.iter().copied().take(LINKS_LISTED_MAX)).join(", ");
+
         let links = match links.len() {
             0 => return None,
             1 => format!("link {listed}"),
             2..=LINKS_LISTED_MAX => format!("links {listed}"),
             count => format!("links {listed} and {} more", count - LINKS_LISTED_MAX),
         };
+
         Some(format!(
             "New clients cannot be served on {links} without the store: they need a lookup, and no \
              `lookup_fallback` is set."
@@ -114,12 +112,15 @@ impl SurvivalBudget {
             .iter()
             .filter(|pool| pool.new_leases > 0 && !pool.needs_lookup)
             .collect();
+
         // The shortest autonomy, and the pool that runs out first (the lowest ID on a tie).
         let shortest = serving.iter().map(|pool| pool.autonomy_left).min()?;
         let lowest = serving
             .iter()
             .min_by_key(|pool| (pool.time_left(), pool.new_leases))?;
-        let (k, n) = (serving.len(), self.pools.len());
+
+        let k = serving.len();
+        let n = self.pools.len();
         let noun = if n == 1 { "pool" } else { "pools" };
         let verb = if self.unreachable_for().is_some() {
             "can be"
@@ -137,6 +138,7 @@ impl SurvivalBudget {
             ""
         };
         let duration = duration_text(shortest);
+
         let estimate = match lowest.rate.time_to_exhaust(lowest.new_leases) {
             Some(duration) => format!(
                 " (enough for {} at the current rate)",
@@ -144,6 +146,7 @@ impl SurvivalBudget {
             ),
             None => String::new(),
         };
+
         Some(format!(
             "New clients {verb} served{without} from {k} of {n} {noun} for {at_least}{duration}; pool {} has \
              the lowest reserve, {} free{estimate}.",
@@ -184,6 +187,7 @@ impl SurvivalBudget {
         } else {
             "the ranges granted to this frontend are exhausted"
         };
+
         format!("New clients cannot be served: {reason}.")
     }
 
@@ -191,11 +195,13 @@ impl SurvivalBudget {
         if self.is_stopping {
             return None;
         }
+
         let with_leases = || {
             self.pools
                 .iter()
                 .filter(|pool| pool.known.is_some_and(|known| known.active > 0))
         };
+
         let first = with_leases().min_by_key(|pool| pool.autonomy_left)?;
         let all_equal = with_leases().all(|pool| pool.autonomy_left == first.autonomy_left);
         let leases = if all_equal {
@@ -203,6 +209,7 @@ impl SurvivalBudget {
         } else {
             format!("Existing leases in {}", first.name)
         };
+
         let left = with_leases()
             .filter_map(|pool| pool.known)
             .map(|known| known.acknowledged_left)
@@ -217,6 +224,7 @@ impl SurvivalBudget {
                 duration_text(left)
             ),
         };
+
         Some(match first.autonomy_left {
             Duration::ZERO => format!("{leases} cannot be extended: {rest}."),
             Duration::MAX => "Existing leases can be extended indefinitely.".to_owned(),
@@ -232,6 +240,7 @@ impl SurvivalBudget {
     pub fn pool_summary(&self) -> String {
         let mut pools: Vec<&PoolBudget> = self.pools.iter().collect();
         pools.sort_by_key(|pool| (pool.time_left(), pool.new_leases, pool.pool));
+
         let listed = pools
             .iter()
             .take(POOLS_LISTED_MAX)

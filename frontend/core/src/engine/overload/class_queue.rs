@@ -47,6 +47,7 @@ impl ClassQueue {
         } else {
             slots.link(self.tails[queue], slot);
         }
+
         self.tails[queue] = slot;
         self.lens[queue] += 1;
         self.len += 1;
@@ -74,6 +75,7 @@ impl ClassQueue {
         self.heads[queue] = slots.next(slot);
         self.lens[queue] -= 1;
         self.len -= 1;
+
         if self.lens[queue] == 0 {
             self.nonempty[queue / WORD_BITS] &= !(1 << (queue % WORD_BITS));
         }
@@ -83,8 +85,11 @@ impl ClassQueue {
     /// The first non-empty queue at or after `cursor`, wrapping around.
     fn next_nonempty(&self) -> Option<usize> {
         let words = self.nonempty.len();
-        let (first, bit) = (self.cursor / WORD_BITS, self.cursor % WORD_BITS);
-        let at_or_after = u64::MAX << bit;
+        let first = self.cursor / WORD_BITS;
+        let at_or_after = u64::MAX << (self.cursor % WORD_BITS);
+
+        // The cursor's word is visited twice: first for the bits from the cursor on, and last for
+        // those before it.
         for step in 0..=words {
             let word = (first + step) % words;
             let mask = match step {

@@ -151,19 +151,23 @@ impl<E: Copy> OverloadQueue<E> {
     pub fn offer(&mut self, now: LocalTime, arrival: &Arrival<'_>, envelope: E) {
         let peeked = peek(arrival.bytes);
         let exchange = peeked.message.map(|_| self.exchange_hash(arrival, &peeked));
+
         if let Some(slot) = exchange.and_then(|hash| self.find(hash)) {
             // The hash covers the length, so the replacement cannot exceed a limit.
             self.slots.replace(slot, arrival.bytes, envelope, now);
             self.shed.superseded += 1;
             return;
         }
+
         if !self.make_room(peeked.class, arrival.bytes.len()) {
             self.shed.full += 1;
             return;
         }
+
         let source = self.source_queue(arrival, &peeked);
         let slot = self.slots.insert(arrival.bytes, envelope, now, exchange);
         self.classes[peeked.class.index()].push(source, slot, &mut self.slots);
+
         if let Some(hash) = exchange {
             let slots = &self.slots;
             self.exchanges
@@ -178,10 +182,12 @@ impl<E: Copy> OverloadQueue<E> {
             let class = self.next_class()?;
             let slot = self.classes[class.index()].pop_next(&mut self.slots)?;
             let arrived = self.free_slot(slot);
+
             if now.saturating_since(arrived) > class.wait_max() {
                 self.shed.stale += 1;
                 continue;
             }
+
             self.taken = (self.taken + 1) % (2 * LOWER_CLASS_PERIOD);
             return Some(self.slots.released(slot));
         }
@@ -190,11 +196,14 @@ impl<E: Copy> OverloadQueue<E> {
     /// The class to serve next, or `None` if the queue is empty.
     fn next_class(&self) -> Option<Class> {
         let is_nonempty = |class: &Class| self.class_len(*class) > 0;
+
+        // Once per period, one of the two lower classes has its turn. They alternate.
         let lower = match (self.taken + 1) % (2 * LOWER_CLASS_PERIOD) {
             LOWER_CLASS_PERIOD => Some(Class::Requesting),
             0 => Some(Class::Soliciting),
             _ => None,
         };
+
         lower
             .filter(is_nonempty)
             .or_else(|| Class::ALL.into_iter().find(is_nonempty))
@@ -213,9 +222,12 @@ impl<E: Copy> OverloadQueue<E> {
             else {
                 return false;
             };
+
+            // Classes sort by descending priority, so every queued datagram outranks the new one.
             if lowest < class {
                 return false;
             }
+
             let Some(slot) = self.classes[lowest.index()].pop_from_longest(&mut self.slots) else {
                 return false;
             };

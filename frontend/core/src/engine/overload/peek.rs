@@ -77,6 +77,7 @@ pub(in crate::engine) fn peek(bytes: &[u8]) -> Peeked<'_> {
     let mut innermost_relay = None;
     let mut payload = bytes;
     let mut options_left = OPTIONS_MAX;
+
     for _ in 0..=RELAY_LEVELS_MAX {
         if payload.first() != Some(&msg::RELAY_FORWARD) {
             let message: Option<[u8; CLIENT_HEADER_LEN]> = payload.first_chunk().copied();
@@ -88,6 +89,7 @@ pub(in crate::engine) fn peek(bytes: &[u8]) -> Peeked<'_> {
                 innermost_relay,
             };
         }
+
         let Some((header, options)) = payload.split_at_checked(RELAY_HEADER_LEN) else {
             break;
         };
@@ -97,6 +99,7 @@ pub(in crate::engine) fn peek(bytes: &[u8]) -> Peeked<'_> {
         };
         payload = inner;
     }
+
     Peeked {
         class: Class::Soliciting,
         message: None,
@@ -108,10 +111,12 @@ pub(in crate::engine) fn peek(bytes: &[u8]) -> Peeked<'_> {
 fn relay_message<'a>(mut options: &'a [u8], budget: &mut u16) -> Option<&'a [u8]> {
     loop {
         *budget = budget.checked_sub(1)?;
+
         let (header, rest) = options.split_first_chunk::<4>()?;
         let [code_high, code_low, len_high, len_low] = *header;
         let (data, rest) =
             rest.split_at_checked(usize::from(u16::from_be_bytes([len_high, len_low])))?;
+
         if u16::from_be_bytes([code_high, code_low]) == opt::RELAY_MESSAGE {
             return Some(data);
         }

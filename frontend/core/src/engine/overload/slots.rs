@@ -63,6 +63,7 @@ impl<E: Copy> Slots<E> {
         arrived: LocalTime,
         exchange: Option<u64>,
     ) -> SlotIndex {
+        // An empty free list is `NO_SLOT`, which is out of range.
         let index = match self.slots.get(self.free as usize) {
             Some(_) => self.free,
             None => {
@@ -77,13 +78,18 @@ impl<E: Copy> Slots<E> {
                 u32::try_from(self.slots.len() - 1).unwrap_or(NO_SLOT)
             }
         };
+
         let slot = &mut self.slots[index as usize];
         if index == self.free {
             self.free = slot.next;
         }
+
         slot.bytes.extend_from_slice(bytes);
-        (slot.envelope, slot.arrived, slot.exchange, slot.next) =
-            (envelope, arrived, exchange, NO_SLOT);
+        slot.envelope = envelope;
+        slot.arrived = arrived;
+        slot.exchange = exchange;
+        slot.next = NO_SLOT;
+
         self.len += 1;
         self.bytes += bytes.len();
         index
@@ -101,7 +107,8 @@ impl<E: Copy> Slots<E> {
         self.bytes = self.bytes - slot.bytes.len() + bytes.len();
         slot.bytes.clear();
         slot.bytes.extend_from_slice(bytes);
-        (slot.envelope, slot.arrived) = (envelope, arrived);
+        slot.envelope = envelope;
+        slot.arrived = arrived;
     }
 
     /// Frees a slot and returns its arrival time.
@@ -110,6 +117,7 @@ impl<E: Copy> Slots<E> {
         std::mem::swap(&mut self.released, &mut slot.bytes);
         slot.bytes.clear();
         slot.bytes.shrink_to(BUFFER_KEPT_LEN);
+
         slot.next = self.free;
         self.free = index;
         self.len -= 1;

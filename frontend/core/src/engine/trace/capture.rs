@@ -5,7 +5,7 @@
 
 use crate::codec::wire::CLIENT_HEADER_LEN;
 use crate::codec::{
-    Decoded, MessageKind, RelayChain, RelayHeader, RelayLevel, decode, decode_relays,
+    Decoded, Ia, MessageKind, RelayChain, RelayHeader, RelayLevel, decode, decode_relays,
 };
 use crate::engine::overload::peek;
 use crate::engine::packet::Packet;
@@ -32,7 +32,8 @@ impl ClientIds<'_> {
         match client {
             TracedClient::Duid(duid) => self.duid == Some(duid.as_bytes()),
             TracedClient::LinkLayer(bytes) => {
-                // Protocol decisions must treat a DUID as opaque (RFC 9915 §11), but this only filters the trace.
+                // A DUID-LLT (type 1) or DUID-LL (type 3) ends in a link-layer address. Protocol
+                // decisions must treat a DUID as opaque (RFC 9915 §11), but this only filters the trace.
                 let in_duid = match self.duid {
                     Some([0, 1, _, _, _, _, _, _, address @ ..] | [0, 3, _, _, address @ ..]) => {
                         Some(address)
@@ -56,6 +57,7 @@ pub(super) fn event(
 ) -> Option<v1::TraceEvent> {
     let decoded = decode(packet.bytes).ok();
     let ids = client_ids(packet, decoded.as_ref());
+
     let mut traces: Vec<u64> = filters
         .iter()
         .filter(|f| ids.matches(&f.client))
@@ -73,6 +75,7 @@ pub(super) fn event(
     if traces.is_empty() {
         return None;
     }
+
     let mut event = v1::TraceEvent {
         traces,
         source: packet.source.octets().to_vec(),
@@ -108,6 +111,7 @@ fn client_ids<'a>(packet: &'a Packet<'a>, decoded: Option<&Decoded<'a>>) -> Clie
             address,
         };
     };
+
     let chain = decoded.relay.as_ref();
     ClientIds {
         duid: decoded.message.client_id,
@@ -129,28 +133,33 @@ fn describe_message(decoded: &Decoded<'_>, event: &mut v1::TraceEvent) {
         .map(RelayChain::levels)
         .unwrap_or_default();
     event.relays = levels.iter().map(relay).collect();
+
     message.kind.name().clone_into(&mut event.message);
     event.transaction_id = message.transaction_id.0.to_vec();
     event.server_duid = message.server_id.map(truncated).unwrap_or_default();
     event.elapsed_ms = message.elapsed_ms();
     event.rapid_commit = message.rapid_commit;
     event.requested_options = message.oro.iter().map(u32::from).collect();
-    let ias = message.ias.iter().map(|ia| v1::TraceIa {
+
+    event.asked = message.ias.iter().map(requested_ia).collect();
+}
+
+/// Copies an IA of a client's message, with the leases that it lists.
+fn requested_ia(ia: &Ia<'_>) -> v1::TraceIa {
+    let leases = ia.leases().map(|lease| v1::TraceLease {
+        prefix: Some(v1::Prefix {
+            address: lease.bits.to_be_bytes().to_vec(),
+            length_bits: u32::from(lease.len_bits),
+        }),
+        ..v1::TraceLease::default()
+    });
+
+    v1::TraceIa {
         kind: v1::IaKind::from(ia.kind).into(),
         iaid: ia.iaid,
-        leases: ia
-            .leases()
-            .map(|lease| v1::TraceLease {
-                prefix: Some(v1::Prefix {
-                    address: lease.bits.to_be_bytes().to_vec(),
-                    length_bits: u32::from(lease.len_bits),
-                }),
-                ..v1::TraceLease::default()
-            })
-            .collect(),
+        leases: leases.collect(),
         ..v1::TraceIa::default()
-    });
-    event.asked = ias.collect();
+    }
 }
 
 /// Copies a malformed message's type and transaction ID, if readable.
@@ -158,6 +167,7 @@ fn describe_header(packet: &Packet<'_>, event: &mut v1::TraceEvent) {
     let Some(header) = peek(packet.bytes).message else {
         return;
     };
+
     let [kind, transaction_id @ ..]: [u8; CLIENT_HEADER_LEN] = header;
     event.message = match MessageKind::from_wire(kind) {
         Ok(kind) => kind.name().to_owned(),

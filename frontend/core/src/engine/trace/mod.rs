@@ -75,23 +75,26 @@ pub(in crate::engine) struct TraceLog {
     /// The last event number used.
     number: u64,
     waiting: VecDeque<(WaitingMessage, u64)>,
-    /// The start of the current one-second window and its event count.
-    rate_window: (LocalTime, u32),
+    /// The start of the current one-second window of the rate limit.
+    window_start: LocalTime,
+    events_in_window: u32,
 }
 
 impl TraceLog {
     /// Replaces the list of traced clients. Those beyond [`TRACES_MAX`] are dropped.
     pub(in crate::engine) fn set(&mut self, mut filters: Vec<TraceFilter>) {
         filters.truncate(TRACES_MAX);
+
         self.lines.clear();
         for filter in &filters {
             if let TracedClient::Line(text) = &filter.client {
                 self.lines.push((filter.id, Needle::new(text)));
             }
         }
+
         self.filters = filters;
         self.filters_changed = true;
-        self.rate_window.1 = 0;
+        self.events_in_window = 0;
         if self.filters.is_empty() {
             self.clear();
         }
@@ -120,6 +123,7 @@ impl TraceLog {
         let Some(number) = self.next_number(message.now) else {
             return;
         };
+
         let interface = message
             .interfaces
             .iter()
@@ -128,6 +132,8 @@ impl TraceLog {
         event.interface = interface.map(|i| i.name.clone()).unwrap_or_default();
         event.cluster_ms_at_most = message.cluster_at_most.map_or(0, ClusterTime::as_millis);
         event.occasion = message.trigger.to_owned();
+
+        // A message that is resumed refers to the event in which it was held.
         if message.trigger != ARRIVED {
             let known = WaitingMessage::of(&event);
             let earlier = self
@@ -137,19 +143,23 @@ impl TraceLog {
                 .find(|(waiting, _)| *waiting == known);
             event.follows = earlier.map_or(0, |(_, number)| *number);
         }
+
         self.current = Some(Box::new(event));
     }
 
     /// Allocates an event number, or returns `None` if a limit has been reached.
     fn next_number(&mut self, now: LocalTime) -> Option<u64> {
-        if now.saturating_since(self.rate_window.0) >= Duration::from_secs(1) {
-            self.rate_window = (now, 0);
+        if now.saturating_since(self.window_start) >= Duration::from_secs(1) {
+            self.window_start = now;
+            self.events_in_window = 0;
         }
-        if self.events.len() >= EVENTS_MAX || self.rate_window.1 >= EVENTS_PER_SEC {
+
+        if self.events.len() >= EVENTS_MAX || self.events_in_window >= EVENTS_PER_SEC {
             self.dropped += 1;
             return None;
         }
-        self.rate_window.1 += 1;
+
+        self.events_in_window += 1;
         self.number += 1;
         Some(self.number)
     }
@@ -204,11 +214,13 @@ impl TraceLog {
         let Some(event) = self.current.as_deref_mut() else {
             return;
         };
+
         "kept".clone_into(&mut event.decision);
         if event.reason.is_empty() {
             "partner".clone_into(&mut event.reason);
             "still waiting for the partner to respond".clone_into(&mut event.text);
         }
+
         if self.waiting.len() >= WAITING_MAX {
             self.waiting.pop_front();
         }
@@ -233,7 +245,7 @@ impl TraceLog {
         })
     }
 
-    /// Records the outcome of a pending reply.
+    /// Records the outcome of a pending reply. If it was sent, `outcome` has the reason's code and its explanation.
     pub(in crate::engine) fn record_outcome(
         &mut self,
         now: LocalTime,
@@ -247,6 +259,7 @@ impl TraceLog {
         let Some(number) = self.next_number(now) else {
             return;
         };
+
         let (decision, reason, text) = match outcome {
             Ok((reason, text)) => ("sent", reason, text.to_owned()),
             Err(reason) => ("not-sent", reason.name(), reason.to_string()),
@@ -276,6 +289,7 @@ impl TraceLog {
         if !self.filters_changed && self.events.is_empty() && self.dropped == 0 {
             return;
         }
+
         self.filters_changed = false;
         out.push(ToStore::Trace(TraceReport {
             in_force: self.filters.iter().map(|filter| filter.id).collect(),
