@@ -27,6 +27,8 @@ impl Sender<'_, '_> {
         if self.relay.is_some() {
             return None;
         }
+
+        // Hardware type 1 is Ethernet.
         let [a, b, c, d, e, f] = self.packet.link_layer?;
         Some([0, 1, a, b, c, d, e, f])
     }
@@ -47,6 +49,15 @@ pub(super) fn listed_prefix(lease: &IaLease<'_>) -> Option<Prefix> {
 /// The addresses or prefixes listed in an IA, in wire order, including duplicates. Does not allocate.
 pub(super) fn listed_prefixes<'m>(ia: &Ia<'m>) -> impl Iterator<Item = Prefix> + use<'m> {
     ia.leases().filter_map(|lease| listed_prefix(&lease))
+}
+
+/// Whether any IA of a message lists this address or prefix.
+pub(super) fn is_listed_in(message: &ClientMessage<'_>, prefix: Prefix) -> bool {
+    message
+        .ias
+        .iter()
+        .flat_map(listed_prefixes)
+        .any(|listed| listed == prefix)
 }
 
 /// Like [`listed_prefixes`], but collected and deduplicated.

@@ -6,7 +6,7 @@
 use super::context::Context;
 use super::plan::{IaAnswer, IaOutcome, LeaseEntry, Status};
 use crate::codec::{Discard, Ia, IaKind, MessageKind};
-use crate::engine::exchange::message::{length_hint, listed_prefixes};
+use crate::engine::exchange::message::{is_listed_in, length_hint, listed_prefixes};
 use crate::engine::leases::{
     IaRef, KnownLease, LeaseRequest, LeaseTerms, Leases, LimitCorrection, NoLease, Owner,
     ReplyEffects,
@@ -44,11 +44,13 @@ impl Hints {
             let pool = leases.own_network().pool_of(prefix)?.id;
             cx.pools.contains(pool).then_some((prefix, pool))
         });
+
         let mut length = length_hint(ia);
         // A foreign prefix still shows which length the site needs.
         if length.is_none() && hinted.is_none() && ia.kind == IaKind::Pd {
             length = listed_prefixes(ia).next().map(|prefix| prefix.len_bits());
         }
+
         // If the hinted prefix is unavailable, the requested length takes priority over its pool (PD-05).
         let first = if length.is_some() {
             None
@@ -56,6 +58,7 @@ impl Hints {
             hinted.map(|(_, pool)| pool)
         };
         let pools = cx.pools.in_order(ia.kind, length, first);
+
         Self {
             pools,
             hint: hinted.map(|(prefix, _)| prefix),
@@ -225,23 +228,26 @@ pub(super) fn extend_held(
     answer: &mut IaAnswer,
 ) -> bool {
     let extra = cx.extra_for_extension(leases, prefix);
+
     // A Request may follow a Release that only the partner received, so its result must be reported to the store
     // (R2).
     let may_be_cached = cx.topology.has_caches
         && matches!(cx.message.kind, MessageKind::Renew | MessageKind::Rebind)
         // A rebinding client may be returning from another link, to which its DNS name has moved.
         && !(cx.message.kind == MessageKind::Rebind && super::names::updates_enabled(cx))
-        && cx.message.ias.iter().flat_map(listed_prefixes).any(|listed| listed == prefix);
+        && is_listed_in(cx.message, prefix);
     let cached = if may_be_cached {
         leases.cached(cx.now, ia, prefix, cx.lifetimes, extra.as_ref())
     } else {
         None
     };
-    let entry =
-        match cached.or_else(|| leases.extend(cx.now, ia, prefix, cx.lifetimes, extra, effects)) {
-            Some(terms) => Some(extended(terms)),
-            None => remaining_entry(cx, leases, ia, prefix),
-        };
+
+    let terms = cached.or_else(|| leases.extend(cx.now, ia, prefix, cx.lifetimes, extra, effects));
+    let entry = match terms {
+        Some(terms) => Some(extended(terms)),
+        None => remaining_entry(cx, leases, ia, prefix),
+    };
+
     if let Some(entry) = entry {
         answer.entries.push(entry);
     }
@@ -260,6 +266,7 @@ pub(super) fn create(
     if refer(cx, leases, ia, wanted) {
         return Err(NoLease::Unavailable);
     }
+
     search_once(cx, ia, wanted, || {
         leases.create(cx.now, cx.ia_ref(ia), wanted, effects)
     })

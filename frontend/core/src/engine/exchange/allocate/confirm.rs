@@ -14,6 +14,7 @@ pub(super) fn answer(cx: &Context<'_, '_>) -> Result<Plan, Discard> {
     if cx.link.prefixes.is_empty() {
         return Err(Discard::UnknownLinkConfirm);
     }
+
     let mut status = None;
     for prefix in cx
         .message
@@ -28,6 +29,7 @@ pub(super) fn answer(cx: &Context<'_, '_>) -> Result<Plan, Discard> {
         }
         status = Some(Status::SUCCESS);
     }
+
     if status.is_none() {
         return Err(Discard::ConfirmWithoutAddress);
     }

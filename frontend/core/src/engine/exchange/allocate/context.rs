@@ -8,7 +8,7 @@ use crate::engine::exchange::admit::host::ClientInterface;
 use crate::engine::exchange::config::link_pools::OpenPools;
 use crate::engine::exchange::config::local::LocalNetwork;
 use crate::engine::exchange::config::topology::Topology;
-use crate::engine::exchange::message::{Sender, listed_prefix};
+use crate::engine::exchange::message::{Sender, listed_prefixes};
 use crate::engine::exchange::reconfigure::Offer;
 use crate::engine::exchange::relay_data;
 use crate::engine::leases::{ClientLine, IaRef, KnownLease, Leases, NoLease};
@@ -119,6 +119,7 @@ impl<'a, 'm> Context<'a, 'm> {
         {
             return extra;
         }
+
         // Operators search by MAC address, which a direct client's lease would otherwise not reveal.
         let interface = ClientInterface::of(self.sender());
         match interface.mac() {
@@ -141,47 +142,58 @@ impl<'a, 'm> Context<'a, 'm> {
         if self.line.is_some()
             && binding.is_some_and(|(binding, _)| binding.duid.as_bytes() != self.duid)
         {
-            return self
-                .extra()
-                .or_else(|| Some(relay_data::extra_of(None, self.source(), false)));
+            return self.extra().or_else(|| Some(self.extra_without_relay()));
         }
+
         let known = leases.extra_of(prefix);
         let known = known.as_deref();
         let had_key = self.link.reconfigure && known.is_some_and(|extra| extra.reconfigure());
         let is_renewal = matches!(self.message.kind, MessageKind::Renew | MessageKind::Rebind);
         let has_key = had_key && (is_renewal || self.reconfigure.includes_key());
+
         let with_name = |extra: LeaseExtra| match known.and_then(StoredExtra::name) {
             Some(name) => LeaseExtra::with_name(Some(&extra), &name),
             None => extra,
         };
-        let is_same = |known: &StoredExtra| {
-            known.with_relay(|relay| {
-                let is_same_route = relay_data::is_same(relay, self.relay, self.source())
-                    && known.has_server_interface(self.server_interface());
-                known.reconfigure() == has_key
-                    && (is_same_route || self.would_lose_line(leases, prefix, relay))
-            })
-        };
-        let Some(is_same) = known.and_then(is_same) else {
-            return self.extra_if(has_key).map(with_name);
-        };
-        if is_same {
-            return None;
+        let is_current = known.and_then(|known| self.is_current(leases, prefix, known, has_key));
+        match is_current {
+            None => self.extra_if(has_key).map(with_name),
+            Some(true) => None,
+            Some(false) => {
+                let extra = self
+                    .extra_if(has_key)
+                    .unwrap_or_else(|| self.extra_without_relay());
+                Some(with_name(extra))
+            }
         }
-        // The store treats absent fields as unchanged, so send the client's own address to clear old relay data or an
-        // old flag.
-        Some(with_name(self.extra_if(has_key).unwrap_or_else(|| {
-            relay_data::extra_of(None, self.source(), false)
-        })))
+    }
+
+    /// Whether a lease's stored fields need no update. `None` if they have no relay data.
+    fn is_current(
+        &self,
+        leases: &Leases,
+        prefix: Prefix,
+        known: &StoredExtra,
+        has_key: bool,
+    ) -> Option<bool> {
+        known.with_relay(|relay| {
+            let is_same_route = relay_data::is_same(relay, self.relay, self.source())
+                && known.has_server_interface(self.server_interface());
+            known.reconfigure() == has_key
+                && (is_same_route || self.would_lose_line(leases, prefix, relay))
+        })
+    }
+
+    /// Extra fields with only the client's own address. The store treats absent fields as unchanged, so these are
+    /// sent to clear old relay data or an old Reconfigure flag.
+    fn extra_without_relay(&self) -> LeaseExtra {
+        relay_data::extra_of(None, self.source(), false)
     }
 
     /// Whether this message comes from the same address as the `recorded` one, but lacks its line's identifier.
     fn would_lose_line(&self, leases: &Leases, prefix: Prefix, recorded: RelayData<'_>) -> bool {
         self.line.is_none()
-            && recorded.peer_address
-                == self
-                    .relay
-                    .map_or(self.packet.source, RelayChain::client_address)
+            && recorded.peer_address == self.sender().peer_address()
             && leases.records().has_line(prefix)
     }
 
@@ -197,21 +209,21 @@ impl<'a, 'm> Context<'a, 'm> {
         self.local.name_of(self.packet.interface_index)
     }
 
+    /// The extra fields for a client with or without a Reconfigure key. Each is built at most once per message.
     fn extra_if(&self, has_key: bool) -> Option<LeaseExtra> {
         let cell = if has_key {
             &self.extra_with_key
         } else {
             &self.extra
         };
-        let extra = || {
-            let is_needed = has_key
-                || self.reconfigure.includes_key()
-                || self.relay.is_some()
-                || self.is_router();
-            let extra = is_needed.then(|| relay_data::extra_of(self.relay, self.source(), has_key));
-            LeaseExtra::with_server_interface(extra, self.server_interface())
-        };
-        cell.get_or_init(extra).clone()
+        cell.get_or_init(|| self.build_extra(has_key)).clone()
+    }
+
+    fn build_extra(&self, has_key: bool) -> Option<LeaseExtra> {
+        let is_needed =
+            has_key || self.reconfigure.includes_key() || self.relay.is_some() || self.is_router();
+        let extra = is_needed.then(|| relay_data::extra_of(self.relay, self.source(), has_key));
+        LeaseExtra::with_server_interface(extra, self.server_interface())
     }
 
     /// R7: whether this message may make another claim. Only claims to unrecorded leases count against the limit,
@@ -220,6 +232,7 @@ impl<'a, 'm> Context<'a, 'm> {
         let Some(left) = self.claims_left.get() else {
             return false;
         };
+
         if !is_recorded {
             self.claims_left.set(Some(left.saturating_sub(1)));
         }
@@ -278,27 +291,34 @@ impl<'a, 'm> Context<'a, 'm> {
     /// lease. But if it also lists leases of this frontend, it gets a replacement here, because a client can have
     /// only one server.
     pub(super) fn answers_for_listed(&self, lease: &KnownLease) -> bool {
-        let is_ours = |pool: &Pool| self.topology.own_server_of_pool(pool.id).is_some();
-        let pool_of = |prefix| {
-            self.topology
-                .pool_of(prefix)
-                .filter(|pool| pool.link == self.link.id)
-        };
-        let own = self
+        let pool = self
             .topology
             .pool(lease.pool)
-            .filter(|pool| pool.range_of(lease.prefix).is_some());
-        let lists_own_lease = || {
-            let mut listed = self
-                .message
-                .ias
-                .iter()
-                .flat_map(Ia::leases)
-                .filter_map(|lease| listed_prefix(&lease));
-            listed.any(|prefix| pool_of(prefix).is_some_and(is_ours))
-        };
-        own.or_else(|| pool_of(lease.prefix)).is_none_or(is_ours)
-            || *self.lists_own_lease.get_or_init(lists_own_lease)
+            .filter(|pool| pool.range_of(lease.prefix).is_some())
+            .or_else(|| self.pool_on_link(lease.prefix));
+
+        pool.is_none_or(|pool| self.is_own_pool(pool))
+            || *self.lists_own_lease.get_or_init(|| self.find_own_lease())
+    }
+
+    /// Whether the message lists a lease from one of this frontend's pools on the link.
+    fn find_own_lease(&self) -> bool {
+        self.message
+            .ias
+            .iter()
+            .flat_map(listed_prefixes)
+            .filter_map(|prefix| self.pool_on_link(prefix))
+            .any(|pool| self.is_own_pool(pool))
+    }
+
+    fn pool_on_link(&self, prefix: Prefix) -> Option<&'a Pool> {
+        self.topology
+            .pool_of(prefix)
+            .filter(|pool| pool.link == self.link.id)
+    }
+
+    fn is_own_pool(&self, pool: &Pool) -> bool {
+        self.topology.own_server_of_pool(pool.id).is_some()
     }
 }
 

@@ -18,12 +18,14 @@ pub(super) fn answer(cx: &Context<'_, '_>, leases: &mut Leases) -> Result<Plan, 
         status: Some(Status::SUCCESS),
         ..Plan::reply()
     };
+
     for ia in cx.message.ias_of(IaKind::Na) {
         let bound = bound_leases(cx, leases, ia);
         let has_fixed = fixed::end(cx, leases, ia, UpdateKind::Decline);
         if bound.is_empty() && !has_fixed {
             plan.ias.push(IaAnswer::with_status(ia, Status::NO_BINDING));
         }
+
         for prefix in distinct_prefixes(ia)
             .into_iter()
             .filter(|prefix| bound.contains(prefix))
@@ -31,5 +33,6 @@ pub(super) fn answer(cx: &Context<'_, '_>, leases: &mut Leases) -> Result<Plan, 
             leases.decline(cx.now, cx.ia_ref(ia), prefix);
         }
     }
+
     Ok(plan)
 }

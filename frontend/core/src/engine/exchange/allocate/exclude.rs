@@ -19,6 +19,7 @@ pub(crate) fn write(
     if !cx.message.oro.contains(opt::PD_EXCLUDE) {
         return Ok(());
     }
+
     match excluded_of(cx, delegated) {
         Some(excluded) => out.option(opt::PD_EXCLUDE, &encode(delegated, excluded)),
         None => Ok(()),
@@ -34,6 +35,7 @@ pub(super) fn is_mismatch(cx: &Context<'_, '_>, lease: &IaLease<'_>, delegated: 
     if cx.topology.pool_of(delegated).is_none() {
         return false;
     }
+
     // dhcpcd 10.0.2 sends an empty option. Treat malformed ones as absent.
     decode(delegated, sent).is_some_and(|sent| Some(sent) != excluded_of(cx, delegated))
 }
@@ -61,6 +63,7 @@ fn encode(delegated: Prefix, excluded: Prefix) -> SmallVec<[u8; 17]> {
         .checked_shl(u32::from(delegated.len_bits()))
         .unwrap_or(0)
         .to_be_bytes();
+
     let mut data = SmallVec::new();
     data.push(excluded.len_bits());
     data.extend_from_slice(&subnet[..usize::from(subnet_bits.div_ceil(8))]);
@@ -76,6 +79,7 @@ fn decode(delegated: Prefix, data: &[u8]) -> Option<Prefix> {
     if *len_bits > 128 || subnet.len() != usize::from(subnet_bits.div_ceil(8)) {
         return None;
     }
+
     let mut bytes = [0; 16];
     bytes[..subnet.len()].copy_from_slice(subnet);
     let subnet = u128::from_be_bytes(bytes)

@@ -11,7 +11,7 @@ use crate::codec::{Discard, Ia, MessageKind};
 use crate::engine::exchange::admit::host::{self, ClientInterface};
 use crate::engine::exchange::admit::line;
 use crate::engine::exchange::message::{Prefixes, distinct_prefixes, listed_prefixes};
-use crate::engine::leases::{FixedRequest, Leases, LineMatch, NoFixed};
+use crate::engine::leases::{FixedRequest, IaRef, Leases, LineMatch, NoFixed};
 use leasehold_model::host::Host;
 use leasehold_proto::lease::{LeaseExtra, UpdateKind};
 use leasehold_proto::types::{PoolId, Prefix};
@@ -41,6 +41,7 @@ pub(super) fn answer(
     if host.key.iaid().is_none() {
         return answer_host(cx, leases, host, ia, mode);
     }
+
     let host = host_of(cx, leases, ia)?;
     answer_host(cx, leases, &host, ia, mode)
 }
@@ -57,17 +58,20 @@ fn answer_host(
     ia: &Ia<'_>,
     mode: AssignMode,
 ) -> Option<IaAnswer> {
-    let (ia_ref, listed) = (cx.ia_ref(ia), distinct_prefixes(ia));
+    let ia_ref = cx.ia_ref(ia);
+    let listed = distinct_prefixes(ia);
     let rebinds = cx.message.kind == MessageKind::Rebind;
     if rebinds && defers_to_other_servers(cx, leases, ia.kind, &listed) {
         return None;
     }
+
     let mut answer = IaAnswer::new(ia);
     let renews = matches!(cx.message.kind, MessageKind::Renew | MessageKind::Rebind);
     let mut discard = None;
     let mut is_claimed = false;
     let interface = ClientInterface::of(cx.sender());
     let is_by_line = cx.link.line_setting_of(host).is_some();
+
     for prefix in prefixes_for(cx, leases, host, ia) {
         let is_renewed = renews && listed.contains(&prefix);
         let line = line::match_holder(leases, cx.link, cx.sender(), host, prefix);
@@ -79,9 +83,9 @@ fn answer_host(
             line,
             interface: interface.0,
         };
+
         let mut terms = leases.offer_fixed(cx.now, ia_ref, request, cx.lifetimes);
-        if terms.is_ok() && !is_by_line && is_on_another(cx, leases, ia, (host, prefix), interface)
-        {
+        if terms.is_ok() && !is_by_line && is_on_another(cx, leases, ia, host, prefix, interface) {
             terms = Err(NoFixed::OtherClient);
         }
         if terms.is_ok()
@@ -90,26 +94,15 @@ fn answer_host(
         {
             terms = Err(NoFixed::OtherClient);
         }
+
         if let (Ok(offered), AssignMode::Promise) = (terms, mode) {
-            // A client that moves from a pool lease to a fixed one keeps its Reconfigure key.
-            let held = match listed.first() {
-                Some(first) if !listed.contains(&prefix) => *first,
-                _ => prefix,
-            };
-            let may_have_key = cx.link.reconfigure && (!renews || leases.is_extra_of(ia_ref, held));
-            let stored =
-                || Some(leases.extra_of(held)?.unpack()).filter(|extra| extra.relay().is_some());
-            let extra = if may_have_key {
-                cx.extra_for_extension(leases, held).or_else(stored)
-            } else {
-                cx.extra()
-            };
-            let extra = super::names::preserve_name(leases, (ia_ref, held), extra);
+            let extra = extra_for_fixed(cx, leases, ia_ref, &listed, prefix);
             let extra = LeaseExtra::with_interface(extra, interface.0);
             terms = leases
                 .promise_fixed(cx.now, ia_ref, offered, extra)
                 .ok_or(NoFixed::Unavailable);
         }
+
         let line_data = || {
             if line == LineMatch::Unrestricted && !is_by_line {
                 None
@@ -117,6 +110,7 @@ fn answer_host(
                 cx.extra()
             }
         };
+
         match terms {
             Ok(terms) => answer.entries.push(extended(terms)),
             Err(NoFixed::Unclaimed | NoFixed::OtherClient)
@@ -141,39 +135,87 @@ fn answer_host(
             Err(_) => {}
         }
     }
+
     if is_claimed {
         return Some(await_decision(answer));
     }
     if answer.entries.is_empty() {
         return discard.map(|reason| omit(answer, reason));
     }
+
     if renews {
-        // The old leases are released only when the client shows that it has the new ones (R9). If the host has
-        // several interfaces, another one may be using them under the same IAID.
-        if !cx.was_held
-            && !host.key.has_several_link_layers()
-            && answer
-                .entries
-                .iter()
-                .any(|entry| listed.contains(&entry.prefix))
-            && !has_fresh_lease(cx, leases, ia)
-        {
-            leases.release_unused(cx.now, ia_ref, &listed);
-        }
-        for prefix in listed {
-            // A Rebind may list leases of another server, which must not be withdrawn (SV-344).
-            if host.fixed.contains(&prefix) || rebinds && is_foreign(cx, leases, ia.kind, prefix) {
-                continue;
-            }
-            if is_up_to_date(cx, leases) || leases.records().has_record_of(ia_ref, prefix) {
-                answer.withdraw(prefix);
-            }
-        }
+        retire_other_leases(cx, leases, host, ia, listed, &mut answer);
     }
     Some(answer)
 }
 
-/// Whether the client lacks a reserved prefix because another client has had it, who may give it up at any time.
+/// The extra fields for the fixed lease `prefix`. `listed` holds the leases that its IA lists.
+fn extra_for_fixed(
+    cx: &Context<'_, '_>,
+    leases: &Leases,
+    ia: IaRef<'_>,
+    listed: &[Prefix],
+    prefix: Prefix,
+) -> Option<LeaseExtra> {
+    // A client that moves from a pool lease to a fixed one keeps its Reconfigure key.
+    let held = match listed.first() {
+        Some(first) if !listed.contains(&prefix) => *first,
+        _ => prefix,
+    };
+
+    let renews = matches!(cx.message.kind, MessageKind::Renew | MessageKind::Rebind);
+    let may_have_key = cx.link.reconfigure && (!renews || leases.is_extra_of(ia, held));
+    let extra = if may_have_key {
+        let stored =
+            || Some(leases.extra_of(held)?.unpack()).filter(|extra| extra.relay().is_some());
+        cx.extra_for_extension(leases, held).or_else(stored)
+    } else {
+        cx.extra()
+    };
+
+    super::names::preserve_name(leases, ia, held, extra)
+}
+
+/// Releases and withdraws the other leases of an IA whose Renew or Rebind is answered with fixed leases.
+fn retire_other_leases(
+    cx: &Context<'_, '_>,
+    leases: &mut Leases,
+    host: &Host,
+    ia: &Ia<'_>,
+    listed: Prefixes,
+    answer: &mut IaAnswer,
+) {
+    let ia_ref = cx.ia_ref(ia);
+
+    // The old leases are released only when the client shows that it has the new ones (R9). If the host has
+    // several interfaces, another one may be using them under the same IAID.
+    if !cx.was_held
+        && !host.key.has_several_link_layers()
+        && answer
+            .entries
+            .iter()
+            .any(|entry| listed.contains(&entry.prefix))
+        && !has_fresh_lease(cx, leases, ia)
+    {
+        leases.release_unused(cx.now, ia_ref, &listed);
+    }
+
+    let rebinds = cx.message.kind == MessageKind::Rebind;
+    for prefix in listed {
+        // A Rebind may list leases of another server, which must not be withdrawn (SV-344).
+        if host.fixed.contains(&prefix) || rebinds && is_foreign(cx, leases, ia.kind, prefix) {
+            continue;
+        }
+
+        // A frontend that is behind may have missed a reservation for a lease that it has no record of.
+        if is_up_to_date(cx, leases) || leases.records().has_record_of(ia_ref, prefix) {
+            answer.withdraw(prefix);
+        }
+    }
+}
+
+/// Whether the client lacks a reserved prefix because another client has had it. That client may give it up at any
+/// time.
 pub(super) fn awaits_prefix(cx: &Context<'_, '_>, leases: &Leases, plan: &Plan) -> bool {
     let Some(host) = cx.host else { return false };
     for prefix in host.fixed.iter().filter(|prefix| !prefix.is_address()) {
@@ -217,15 +259,18 @@ fn prefixes_for(cx: &Context<'_, '_>, leases: &Leases, host: &Host, ia: &Ia<'_>)
     let is_hosts = |ia: &&Ia<'_>| {
         has_one_host || host_of(cx, leases, ia).is_some_and(|other| other.key == host.key)
     };
+
     // This runs for each IA of a message, so the list must not allocate.
     let own_ias: SmallVec<[&Ia<'_>; IAS_MAX]> =
         cx.message.ias_of(ia.kind).filter(is_hosts).collect();
     let ias = || own_ias.iter();
+
     let fixed = host.fixed.iter().copied().filter(|prefix| {
         prefix.kind() == ia.kind
             && !cx.is_off_link(ia.kind, *prefix)
             && super::exclude::is_assignable(cx, *prefix)
     });
+
     let listed_in = |prefix| {
         ias()
             .find(|ia| listed_prefixes(ia).any(|listed| listed == prefix))
@@ -233,6 +278,8 @@ fn prefixes_for(cx: &Context<'_, '_>, leases: &Leases, host: &Host, ia: &Ia<'_>)
     };
     let placements: SmallVec<[(Prefix, Option<u32>); 4]> =
         fixed.map(|prefix| (prefix, listed_in(prefix))).collect();
+
+    // Each lease that no IA lists takes the next of these IAs.
     let mut empty_ias = ias()
         .map(|ia| ia.iaid)
         .filter(|iaid| placements.iter().all(|(_, by)| *by != Some(*iaid)));
@@ -251,7 +298,8 @@ pub(super) fn pools<'a>(
     leases: &'a Leases,
     plan: &'a Plan,
 ) -> impl Iterator<Item = PoolId> + 'a {
-    let (duid, network) = (cx.duid, cx.topology.network());
+    let duid = cx.duid;
+    let network = cx.topology.network();
     let is_held = move |prefix: &&Prefix| {
         let mut ias = plan
             .ias
@@ -265,6 +313,7 @@ pub(super) fn pools<'a>(
             None => leases.records().is_open_to(**prefix, duid),
         }
     };
+
     let fixed = cx
         .host
         .into_iter()
@@ -286,6 +335,7 @@ pub(super) fn end(
     } else {
         Some(kind)
     };
+
     let mut has_fixed = false;
     for prefix in listed_prefixes(ia) {
         if line::is_leased_elsewhere(leases, cx.link, cx.sender(), cx.host, prefix) {

@@ -34,12 +34,15 @@ pub(super) fn defers_to_other_servers(
     kind: IaKind,
     listed: &[Prefix],
 ) -> bool {
-    cx.link.other_servers
-        && if listed.is_empty() {
-            !cx.link.rapid_commit && lists_foreign_lease(cx, leases)
-        } else {
-            listed
-                .iter()
-                .all(|prefix| is_foreign(cx, leases, kind, *prefix))
-        }
+    if !cx.link.other_servers {
+        return false;
+    }
+
+    if listed.is_empty() {
+        !cx.link.rapid_commit && lists_foreign_lease(cx, leases)
+    } else {
+        listed
+            .iter()
+            .all(|prefix| is_foreign(cx, leases, kind, *prefix))
+    }
 }

@@ -37,7 +37,8 @@ pub(super) fn is_on_another(
     cx: &Context<'_, '_>,
     leases: &Leases,
     ia: &Ia<'_>,
-    (host, prefix): (&Host, Prefix),
+    host: &Host,
+    prefix: Prefix,
     own: ClientInterface,
 ) -> bool {
     let holder_of = |prefix| Some((prefix, leases.fixed().holder(leases.records(), prefix)?));
@@ -59,12 +60,15 @@ pub(super) fn is_on_another(
             && !leases.session().is_connected()
             && first() != Some(own.or_from_duid(cx.duid));
     };
+
     let other = ClientInterface(interface);
     let is_listed = |one| {
         host.key
             .link_layers()
             .any(|mac| ClientInterface::from_link_layer(mac) == Some(one))
     };
+
+    // If the reservation lists both interfaces, their MAC addresses decide.
     if is_listed(own) && other.is_mac() {
         if is_listed(other) {
             return own != other;
@@ -74,6 +78,7 @@ pub(super) fn is_on_another(
             return false;
         }
     }
+
     if holder.duid.as_bytes() == cx.duid {
         // The same IA may return with a new random MAC address.
         if cx
@@ -83,24 +88,29 @@ pub(super) fn is_on_another(
         {
             return false;
         }
-        // A router may have a new IAID and address after a restart, and a port has only one.
+
+        // A router may have a new IAID and address after a restart, and a port has only one router.
         if host.key.is_port() && cx.message.kind != MessageKind::Renew {
             return false;
         }
+
         // Imported leases and pool leases have no interface. An IA that renews a different lease has not just booted.
         if other == ClientInterface::UNKNOWN {
             return cx.message.kind == MessageKind::Renew
                 && listed_prefixes(ia).all(|listed| listed != prefix);
         }
+
         // An opaque link-local address cannot be compared with a MAC address.
         if own.is_mac() == other.is_mac() {
             return own != other;
         }
-        // An IA that a reboot replaced would not renew.
+
+        // If a reboot had replaced the holder's IA, the client would not be renewing.
         if cx.message.kind == MessageKind::Renew {
             return true;
         }
     }
+
     host.key.has_several_link_layers()
         && own.or_from_duid(cx.duid) != other.or_from_duid(holder.duid.as_bytes())
 }

@@ -63,14 +63,17 @@ pub(super) fn classify(
     if leases.records().is_reserved(prefix) {
         return classify_reserved(cx, leases, ia, record, prefix);
     }
+
     if record.is_some_and(|record| !cx.answers_for_listed(record)) {
         return OTHER_SERVER;
     }
+
     // An off-link address is useless here, whatever its origin (SV-332). A disconnected frontend cannot be sure,
     // because the link may have gained a prefix.
     if cx.is_off_link(ia.kind, prefix) && leases.session().is_replay_complete() {
         return ListedLease::NotTheirs;
     }
+
     // Treat a free lease as unrecorded. If its pool was removed, no frontend can have promised it.
     if let Some(record) = record.filter(|record| record.state != LeaseState::Free) {
         return if record.confirmation.is_confirmed() {
@@ -79,6 +82,7 @@ pub(super) fn classify(
             ListedLease::Unconfirmed
         };
     }
+
     if cx.is_off_link(ia.kind, prefix) {
         let has_another = known.iter().any(|lease| is_held(cx, lease));
         return if has_another {
@@ -87,6 +91,7 @@ pub(super) fn classify(
             ListedLease::Unknown(Discard::UnrecordedLease)
         };
     }
+
     let Some(pool) = leases.own_network().pool_of(prefix) else {
         return match cx.topology.pool_of(prefix) {
             // The lease belongs to another link, from which the client may have moved.
@@ -99,15 +104,19 @@ pub(super) fn classify(
             None => ListedLease::InNoPool,
         };
     };
+
     if pool.link != cx.link.id || pool.kind != ia.kind {
         return ListedLease::NotTheirs;
     }
     if pool.relationship != cx.relationship.id {
         return OTHER_SERVER;
     }
+
+    // Until all leases are loaded, a missing record proves nothing.
     if !leases.session().is_loaded() {
         return ListedLease::Unknown(Discard::UnrecordedLease);
     }
+
     match leases.records().binding_and_state(prefix) {
         Some((binding, LeaseState::Active))
             if is_listed_by_owner(cx, binding, prefix) && IaRef::of(binding) != cx.ia_ref(ia) =>
@@ -144,6 +153,7 @@ fn classify_reserved(
     let is_held = |record: &KnownLease| {
         record.state == LeaseState::Active && leases.is_autonomous(cx.now, record.pool)
     };
+
     if first.is_some_and(|first| first.iaid != ia.iaid) {
         ListedLease::OtherIa
     } else if !leases.records().confirmation_of(prefix).is_confirmed()
@@ -180,12 +190,15 @@ fn classify_unrecorded(
         .own_network()
         .pool_of(prefix)
         .is_some_and(|pool| leases.is_autonomous(cx.now, pool.id));
-    if is_off(Mechanism::AdoptionConditions) {
+    if !adoption_has_conditions() {
         return ListedLease::Adoptable;
     }
+
     match leases.owner_of(prefix) {
         // After the deadline, the range may have been granted to another session (R4).
         Owner::Me if is_autonomous => ListedLease::Unclaimed,
+
+        // This IA's claim to the lease has already been denied.
         _ if is_autonomous && leases.claims().is_denied(ia, prefix) => ListedLease::Unclaimed,
         // A live partner reports its promises promptly, but may be assigning this address to another client right
         // now, so it must be queried.
@@ -197,6 +210,8 @@ fn classify_unrecorded(
         {
             ListedLease::Inquirable
         }
+
+        // The range's owner is down, and may have promised the lease without reporting it.
         Owner::Partner(_) | Owner::Closed
             if is_autonomous && leases.records().binding_and_state(prefix).is_none() =>
         {
@@ -233,6 +248,12 @@ fn classify_unrecorded(
     }
 }
 
+/// R7: whether adoption is limited to leases that no other client can have. Always true, unless a simulation disables
+/// the safeguard.
+fn adoption_has_conditions() -> bool {
+    !is_off(Mechanism::AdoptionConditions)
+}
+
 /// Extends a lease recorded for this IA. An ended lease may be revived if it has not been reassigned (R2); otherwise
 /// it is treated as unrecorded.
 pub(super) fn extend_recorded(
@@ -247,6 +268,7 @@ pub(super) fn extend_recorded(
     if extend_held(cx, leases, effects, ia, prefix, answer) {
         return ListedLease::Recorded;
     }
+
     let record = known.iter().find(|record| record.prefix == prefix);
     let has_expired = |record: &KnownLease| {
         leases
@@ -255,6 +277,7 @@ pub(super) fn extend_recorded(
             .is_some_and(|now| record.valid_until <= now)
             && leases.table().is_orphaned(prefix)
     };
+
     match record.map(|record| record.state) {
         Some(LeaseState::Active) if record.is_some_and(has_expired) => match cx
             .topology

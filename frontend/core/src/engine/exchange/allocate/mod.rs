@@ -51,7 +51,9 @@ pub(super) fn plan_response(
         MessageKind::InformationRequest => Outcome::Reply(Plan::reply()),
         MessageKind::AddrRegInform => register::answer(cx, leases).into(),
     };
-    // A timeout does not entitle this frontend to assign the lease. The client retransmits instead.
+
+    // The partner chooses the new lease. A timeout does not entitle this frontend to assign it, so
+    // the client must retransmit instead.
     if cx.is_referred.get() {
         return if cx.may_wait {
             Outcome::Wait(Wait::Decision)
@@ -59,11 +61,14 @@ pub(super) fn plan_response(
             Outcome::Discard(Discard::NotOurs)
         };
     }
+
     // If one IA awaits a range, the whole message does, whatever was planned for the others.
     if let Some(pools) = effects.awaited_ranges() {
         return Outcome::Wait(Wait::Range(pools));
     }
-    // The store may be back before the client retransmits.
+
+    // The missed events may include this lease, and the store may be back before the client
+    // retransmits.
     if matches!(outcome, Outcome::Discard(Discard::UnrecordedLease))
         && !leases.session().is_replay_complete()
     {
@@ -106,6 +111,7 @@ pub(super) fn pools_with_leases(
             pools.push(pool);
         }
     };
+
     // Answers to these messages carry no options.
     if matches!(
         cx.message.kind,
@@ -116,6 +122,7 @@ pub(super) fn pools_with_leases(
     ) {
         return pools;
     }
+
     let live = plan
         .ias
         .iter()
@@ -126,9 +133,11 @@ pub(super) fn pools_with_leases(
             add(pool.id);
         }
     }
+
     for pool in fixed::pools(cx, leases, plan) {
         add(pool);
     }
+
     // For IAs in the response, only the leases listed there count.
     let is_answered = |binding: &BindingKey| {
         plan.ias
@@ -143,5 +152,6 @@ pub(super) fn pools_with_leases(
             add(lease.pool);
         }
     }
+
     pools
 }

@@ -13,8 +13,11 @@ use leasehold_proto::time::Lifetime;
 use leasehold_proto::types::Prefix;
 use leasehold_proto::v1::{NameState, NameUpdates};
 
-/// A name, and whether it is fully qualified.
-type Candidate = (String, bool);
+/// A name that a client may get.
+struct Candidate {
+    text: String,
+    is_qualified: bool,
+}
 
 /// Whether naming applies to this client and message.
 #[inline]
@@ -33,21 +36,28 @@ fn reserved_name<'a>(cx: &Context<'a, '_>) -> Option<&'a str> {
 }
 
 fn parse_reserved(name: &str) -> Candidate {
-    (
-        name.trim_end_matches('.').to_ascii_lowercase(),
-        name.contains('.'),
-    )
+    Candidate {
+        text: name.trim_end_matches('.').to_ascii_lowercase(),
+        is_qualified: name.contains('.'),
+    }
 }
 
 /// Appends the link's domain to a partial name.
-fn qualify(names: Option<&Names>, (text, is_qualified): Candidate) -> Candidate {
-    match names.and_then(Names::domain) {
-        // Some clients send a fully qualified name without the root label.
-        Some(domain) if !is_qualified && (text == domain || !is_within(&text, &domain)) => {
-            (format!("{text}.{domain}"), true)
-        }
-        Some(_) => (text, true),
-        None => (text, is_qualified),
+fn qualify(names: Option<&Names>, candidate: Candidate) -> Candidate {
+    let Some(domain) = names.and_then(Names::domain) else {
+        return candidate;
+    };
+
+    // Some clients send a fully qualified name without the root label.
+    let Candidate { text, is_qualified } = candidate;
+    let text = if !is_qualified && (text == domain || !is_within(&text, &domain)) {
+        format!("{text}.{domain}")
+    } else {
+        text
+    };
+    Candidate {
+        text,
+        is_qualified: true,
     }
 }
 
@@ -61,14 +71,19 @@ pub(crate) fn choose(cx: &Context<'_, '_>, plan: &Plan, by_rule: Option<&[u8]>) 
         .first(opt::CLIENT_FQDN)
         .and_then(<[u8]>::split_first);
     let from_host = reserved_name(cx);
+
+    // A client that sends no Client FQDN is named only if the link updates DNS, and either the link
+    // has `unasked` or the client's host has a name.
     if sent.is_none()
         && !names
             .is_some_and(|names| names.updates() && (names.config.unasked || from_host.is_some()))
     {
         return None;
     }
+
     let requested = sent.map_or(FLAG_S, |(flags, _)| *flags);
     let mut flags = updates_for(names, requested);
+
     let address = first_address(plan);
     let candidate = match (from_host, names) {
         (Some(name), _) => parse_reserved(name),
@@ -91,8 +106,12 @@ pub(crate) fn choose(cx: &Context<'_, '_>, plan: &Plan, by_rule: Option<&[u8]>) 
         }
         (None, None) => return None,
     };
-    let (text, is_qualified) = qualify(names, candidate);
+
+    let Candidate { text, is_qualified } = qualify(names, candidate);
     encode_name(&text).ok()?;
+
+    // Report only updates that can happen: they need a qualified name, an address and a configured
+    // zone. Without S or N, the server updates only the PTR record.
     if flags != FLAG_N {
         let network = cx.topology.network();
         let address = if is_qualified { address } else { None };
@@ -108,6 +127,7 @@ pub(crate) fn choose(cx: &Context<'_, '_>, plan: &Plan, by_rule: Option<&[u8]>) 
             FLAG_N
         };
     }
+
     let overridden = if (flags ^ requested) & FLAG_S == 0 {
         0
     } else {
@@ -132,21 +152,23 @@ fn updates_for(names: Option<&Names>, requested: u8) -> u8 {
 }
 
 /// Restricts a client-supplied name. The server adds no AAAA record outside the link's domain.
-fn restrict(
-    names: &Names,
-    (text, is_qualified): Candidate,
-    adds_address: bool,
-) -> Option<Candidate> {
+fn restrict(names: &Names, candidate: Candidate, adds_address: bool) -> Option<Candidate> {
+    let Candidate { text, is_qualified } = candidate;
     let first = text
         .split('.')
         .next()
         .filter(|first| !names.forbids(first))?;
+
     let is_foreign =
         |domain: String| is_qualified && (text == domain || !is_within(&text, &domain));
     if adds_address && names.domain().is_some_and(is_foreign) {
-        return Some((first.to_owned(), false));
+        return Some(Candidate {
+            text: first.to_owned(),
+            is_qualified: false,
+        });
     }
-    Some((text, is_qualified))
+
+    Some(Candidate { text, is_qualified })
 }
 
 /// Parses the name that a client sent. `None` if it is malformed.
@@ -158,9 +180,12 @@ fn parse_name(mut sent: &[u8]) -> Option<Candidate> {
         labels.extend(label.split(|byte| *byte == b'.'));
         sent = after;
     }
+
+    // Only the root label may follow.
     if !matches!(sent, [] | [0]) {
         return None;
     }
+
     // dhclient appends the root label even to a single label.
     let is_qualified = !sent.is_empty() && labels.len() > 1;
     sanitise(labels.into_iter(), is_qualified)
@@ -168,18 +193,25 @@ fn parse_name(mut sent: &[u8]) -> Option<Candidate> {
 
 /// Strips characters that are invalid in a host name. `None` if nothing is left.
 fn sanitise<'l>(labels: impl Iterator<Item = &'l [u8]>, is_qualified: bool) -> Option<Candidate> {
-    let clean = |label: &[u8]| {
-        let valid = label
-            .iter()
-            .filter(|byte| byte.is_ascii_alphanumeric() || **byte == b'-');
-        let valid: String = valid
-            .take(63)
-            .map(|byte| char::from(byte.to_ascii_lowercase()))
-            .collect();
-        Some(valid.trim_matches('-').to_owned()).filter(|label| !label.is_empty())
-    };
-    let labels: Vec<String> = labels.filter_map(clean).collect();
-    (!labels.is_empty()).then(|| (labels.join("."), is_qualified))
+    let labels: Vec<String> = labels.filter_map(sanitise_label).collect();
+    if labels.is_empty() {
+        return None;
+    }
+
+    Some(Candidate {
+        text: labels.join("."),
+        is_qualified,
+    })
+}
+
+fn sanitise_label(label: &[u8]) -> Option<String> {
+    let valid: String = label
+        .iter()
+        .filter(|byte| byte.is_ascii_alphanumeric() || **byte == b'-')
+        .take(63)
+        .map(|byte| char::from(byte.to_ascii_lowercase()))
+        .collect();
+    Some(valid.trim_matches('-').to_owned()).filter(|label| !label.is_empty())
 }
 
 /// The lowest address of an answer, so that the order of a client's IAs does not change its name.
@@ -203,14 +235,13 @@ fn generate(names: &Names, address: Prefix) -> Candidate {
         &names.config.prefix
     }
     .to_ascii_lowercase();
+
     // A label may not end in a dash.
-    (
-        format!(
-            "{prefix}-{address}{}",
-            if address.ends_with('-') { "0" } else { "" }
-        ),
-        false,
-    )
+    let suffix = if address.ends_with('-') { "0" } else { "" };
+    Candidate {
+        text: format!("{prefix}-{address}{suffix}"),
+        is_qualified: false,
+    }
 }
 
 /// The Client FQDN option's data, only for a client that both sent and requested the option (DN-02).
@@ -225,8 +256,11 @@ pub(crate) fn fqdn_option(cx: &Context<'_, '_>) -> Option<Vec<u8>> {
     if !is_requested {
         return None;
     }
+
     let mut data = vec![name.flags];
     data.extend(encode_name(&name.text).ok()?);
+
+    // A partial name has no root label.
     if !name.is_qualified {
         data.pop();
     }
@@ -242,12 +276,14 @@ pub(super) fn updates_enabled(cx: &Context<'_, '_>) -> bool {
 #[inline]
 pub(super) fn preserve_name(
     leases: &Leases,
-    (ia, prefix): (IaRef<'_>, Prefix),
+    ia: IaRef<'_>,
+    prefix: Prefix,
     extra: Option<LeaseExtra>,
 ) -> Option<LeaseExtra> {
     let Some(name) = leases.extra_of(prefix).and_then(|extra| extra.name()) else {
         return extra;
     };
+
     let name = if leases.is_extra_of(ia, prefix) {
         name
     } else {
@@ -260,16 +296,17 @@ pub(super) fn preserve_name(
 /// the client sent.
 fn unassigned_name(cx: &Context<'_, '_>) -> Option<String> {
     if let Some(name) = reserved_name(cx) {
-        let (text, _) = qualify(cx.link.names.as_deref(), parse_reserved(name));
+        let text = qualify(cx.link.names.as_deref(), parse_reserved(name)).text;
         return encode_name(&text).is_ok().then_some(text);
     }
+
     let sent = cx
         .message
         .options
         .first(opt::CLIENT_FQDN)?
         .get(1..)
         .filter(|sent| sent.len() <= NAME_LEN_MAX)?;
-    parse_name(sent).map(|(text, _)| text)
+    parse_name(sent).map(|candidate| candidate.text)
 }
 
 /// Records the client's name on the leases that a Reply assigns or extends, and gives up the DNS records of those
@@ -278,6 +315,7 @@ pub(crate) fn record_name(cx: &Context<'_, '_>, leases: &mut Leases, plan: &Plan
     if plan.message_type != msg::REPLY {
         return;
     }
+
     let has_hostname = reserved_name(cx).is_some();
     let dns_state = if has_hostname {
         NameState::FROM_HOST
@@ -291,18 +329,7 @@ pub(crate) fn record_name(cx: &Context<'_, '_>, leases: &mut Leases, plan: &Plan
         flags: flags.into(),
         dns_state,
     });
-    let has_records = name.as_ref().is_some_and(|name| !name.has_flag(FLAG_N));
-    // A client need not repeat its name when it renews, but its reservation or the link's settings may have changed.
-    let is_kept = |old: &NameState| {
-        matches!(cx.message.kind, MessageKind::Renew | MessageKind::Rebind)
-            && !cx.message.has_fqdn
-            && !(has_records && old.has_flag(FLAG_N))
-            && if has_hostname {
-                cx.name.is_none() && name.as_ref().is_none_or(|name| name.fqdn == old.fqdn)
-            } else {
-                old.dns_state != NameState::FROM_HOST
-            }
-    };
+
     for ia in &cx.message.ias {
         let answers = plan
             .ias
@@ -313,6 +340,8 @@ pub(crate) fn record_name(cx: &Context<'_, '_>, leases: &mut Leases, plan: &Plan
                 .extra_of(entry.prefix)
                 .and_then(|extra| extra.name())
                 .filter(|old| !old.is_cleared());
+
+            let is_kept = |old: &NameState| keeps_name(cx, old, name.as_ref());
             if entry.extended && old != name && !old.as_ref().is_some_and(is_kept) {
                 // An update without a name would leave the old one in the store.
                 leases.rename(entry.prefix, &name.clone().unwrap_or_default());
@@ -323,5 +352,25 @@ pub(crate) fn record_name(cx: &Context<'_, '_>, leases: &mut Leases, plan: &Plan
                 leases.rename(entry.prefix, &NameState::default());
             }
         }
+    }
+}
+
+/// Whether a lease keeps its `old` name, although this message yields `new`. A client need not repeat its name when it
+/// renews, but its reservation or the link's settings may have changed.
+fn keeps_name(cx: &Context<'_, '_>, old: &NameState, new: Option<&NameState>) -> bool {
+    let is_renewal = matches!(cx.message.kind, MessageKind::Renew | MessageKind::Rebind);
+    if !is_renewal || cx.message.has_fqdn {
+        return false;
+    }
+
+    let gains_records = old.has_flag(FLAG_N) && new.is_some_and(|new| !new.has_flag(FLAG_N));
+    if gains_records {
+        return false;
+    }
+
+    if reserved_name(cx).is_some() {
+        cx.name.is_none() && new.is_none_or(|new| new.fqdn == old.fqdn)
+    } else {
+        old.dns_state != NameState::FROM_HOST
     }
 }

@@ -15,6 +15,7 @@ use smallvec::SmallVec;
 /// Maximum T1 if an IA got nothing but may soon, since a site may have no prefix until then. Even a million clients
 /// retrying every minute would use only a small part of a frontend's capacity.
 const RETRY_T1: Lifetime = Lifetime::from_wire(60);
+
 /// Upper limit of T1 when a prefix replaces one of another length at the same address. Dhcpcd 9 confuses the two
 /// prefixes, and has neither until it renews.
 const RESIZE_T1: Lifetime = Lifetime::from_wire(5);
@@ -135,12 +136,14 @@ impl IaAnswer {
         }
     }
 
+    /// Whether a new prefix replaces a withdrawn one of another length at the same address.
     fn resizes(&self) -> bool {
         let replaces = |new: &LeaseEntry, old: &LeaseEntry| {
             old.prefix.bits() == new.prefix.bits()
                 && old.prefix != new.prefix
                 && old.valid == Lifetime::ZERO
         };
+
         // Few entries are extended, however many the client lists.
         let mut extended = self.entries.iter().filter(|entry| entry.extended);
         self.kind == IaKind::Pd
@@ -171,10 +174,26 @@ impl IaAnswer {
             self.entries
                 .retain(|entry| entry.extended || entry.orphaned || entry.valid == Lifetime::ZERO);
         }
+
         self.entries
             .sort_by_key(|entry| (entry.valid == Lifetime::ZERO, !entry.extended));
+
         if !self.entries.is_empty() {
             self.status = None;
+        }
+    }
+
+    /// Whether the IA gives the client a lease or withdraws one, or reports NotOnLink.
+    fn has_content(&self) -> bool {
+        match self.outcome {
+            IaOutcome::Listed => {
+                !self.entries.is_empty() || self.status == Some(Status::NOT_ON_LINK)
+            }
+            IaOutcome::Unavailable => self
+                .entries
+                .iter()
+                .any(|entry| entry.valid == Lifetime::ZERO),
+            IaOutcome::AwaitingDecision | IaOutcome::Omitted(_) => false,
         }
     }
 
@@ -257,6 +276,7 @@ impl Plan {
         if self.awaits_decision() {
             return Outcome::Wait(Wait::Decision);
         }
+
         match self.settle() {
             Ok(()) => Outcome::Reply(self),
             Err(reason) => Outcome::Discard(reason),
@@ -273,6 +293,7 @@ impl Plan {
             .flat_map(|ia| &ia.entries)
             .filter(|entry| is_withdrawn(entry))
             .count();
+
         let mut kept = 0;
         for ia in &mut self.ias {
             ia.entries.retain(|entry| {
@@ -280,6 +301,7 @@ impl Plan {
                 !is_withdrawn(entry) || kept <= withdrawn / 2
             });
         }
+
         self.ias
             .retain(|ia| !ia.entries.is_empty() || ia.status.is_some());
         withdrawn > 0
@@ -297,24 +319,17 @@ impl Plan {
         }) {
             return Ok(());
         }
-        let has_content = |ia: &IaAnswer| {
-            let withdraws = ia.entries.iter().any(|entry| entry.valid == Lifetime::ZERO);
-            match ia.outcome {
-                IaOutcome::Listed => {
-                    !ia.entries.is_empty() || ia.status == Some(Status::NOT_ON_LINK)
-                }
-                IaOutcome::Unavailable => withdraws,
-                IaOutcome::AwaitingDecision | IaOutcome::Omitted(_) => false,
-            }
-        };
+
+        // The partner may have free addresses, so stay silent instead of refusing the client.
         if self
             .ias
             .iter()
             .any(|ia| ia.outcome == IaOutcome::Unavailable)
-            && !self.ias.iter().any(has_content)
+            && !self.ias.iter().any(IaAnswer::has_content)
         {
             return Err(Discard::RangesDry);
         }
+
         let omitted = self.ias.iter().find_map(|ia| match ia.outcome {
             IaOutcome::Omitted(reason) => Some(reason),
             _ => None,
@@ -326,6 +341,7 @@ impl Plan {
         {
             return Err(reason);
         }
+
         for ia in &mut self.ias {
             ia.normalise();
             if ia.outcome == IaOutcome::Unavailable {
@@ -339,6 +355,7 @@ impl Plan {
                 self.retry_soon |= !ia.has_extended();
             }
         }
+
         Ok(())
     }
 
@@ -353,11 +370,13 @@ impl Plan {
         {
             return;
         }
+
         let Some((_, t2)) = self.earliest_timers() else {
             return;
         };
-        // If a replacement is expected, the client keeps its lease and retries soon. Otherwise it renews before the
-        // lease ends (`timers`), when one may be available.
+
+        // If a replacement is expected soon, the client keeps its lease and retries. Otherwise
+        // `timers` makes it renew before the lease ends, when a replacement may be available.
         for ia in self
             .ias
             .iter_mut()
@@ -369,6 +388,7 @@ impl Plan {
             } else {
                 WITHDRAW_THRESHOLD.min(t2)
             };
+
             for entry in ia
                 .entries
                 .iter_mut()
@@ -396,48 +416,37 @@ impl Plan {
     /// T1 and T2 for every IA that lists a lease: the earliest of all leases extended in the message (SV-207, SV-208).
     /// If none was extended, both are the shortest remaining valid lifetime (SV-210).
     pub(crate) fn timers(&self) -> Timers {
-        let entries = || self.ias.iter().flat_map(|ia| &ia.entries);
-        let (t1, t2) = match self.earliest_timers() {
-            Some(earliest) => earliest,
-            None => {
-                let left = entries()
-                    .map(|entry| entry.valid)
-                    .filter(|valid| *valid > Lifetime::ZERO)
-                    .min();
-                let left = left.unwrap_or(Lifetime::ZERO);
-                (left, left)
-            }
-        };
-        // The client must renew before any listed lease ends. dhcpcd and systemd-networkd ignore a later T1, and
-        // systemd-networkd then substitutes an ever shorter one.
-        let ends = entries()
+        let shortest_valid = self
+            .ias
+            .iter()
+            .flat_map(|ia| &ia.entries)
             .map(|entry| entry.valid)
             .filter(|valid| *valid > Lifetime::ZERO)
             .min();
-        let (t1, t2) = match ends {
+        let left = shortest_valid.unwrap_or(Lifetime::ZERO);
+        let (mut t1, mut t2) = self.earliest_timers().unwrap_or((left, left));
+
+        // The client must renew before any listed lease ends. dhcpcd and systemd-networkd ignore a later T1, and
+        // systemd-networkd then substitutes an ever shorter one.
+        if let Some(ends) = shortest_valid
+            && ends < t2
+        {
             // T1 at the halfway point leaves time to retry: systemd-networkd drops all its leases when one ends.
-            Some(ends) if ends < t2 => (
-                t1.min(Lifetime::from_wire(ends.to_wire().div_ceil(2))),
-                ends,
-            ),
-            _ => (t1, t2),
-        };
+            t1 = t1.min(Lifetime::from_wire(ends.to_wire().div_ceil(2)));
+            t2 = ends;
+        }
+
         let has_none = |ia: &IaAnswer| ia.refusal == Some(NoLease::Exhausted) && !ia.has_live();
-        let t1 = if self.ias.iter().any(has_none) {
-            t1.min(EXHAUSTED_T1)
-        } else {
-            t1
-        };
-        let t1 = if self.retry_soon || self.renew_soon {
-            t1.min(RETRY_T1)
-        } else {
-            t1
-        };
-        let t1 = if self.ias.iter().any(IaAnswer::resizes) {
-            t1.min(RESIZE_T1)
-        } else {
-            t1
-        };
+        if self.ias.iter().any(has_none) {
+            t1 = t1.min(EXHAUSTED_T1);
+        }
+        if self.retry_soon || self.renew_soon {
+            t1 = t1.min(RETRY_T1);
+        }
+        if self.ias.iter().any(IaAnswer::resizes) {
+            t1 = t1.min(RESIZE_T1);
+        }
+
         Timers {
             t1_secs: t1.to_wire(),
             t2_secs: t2.to_wire(),

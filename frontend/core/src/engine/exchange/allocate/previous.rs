@@ -39,10 +39,12 @@ pub(super) fn find(
             && cx.pools.contains(lease.pool)
             && leases.own_network().pool_contains(lease.pool, lease.prefix)
     };
+
     let last = known
         .iter()
         .filter(is_returnable)
         .max_by_key(|lease| lease.recency())?;
+
     // A client may ask for another address, but the routers of a line have no choice.
     let is_available = |hint| leases.records().is_free(hint) && !leases.is_kept(cx.now, hint);
     let prefers_hint =
@@ -50,6 +52,7 @@ pub(super) fn find(
     (last.state != LeaseState::Free || !prefers_hint()).then_some(last.prefix)
 }
 
+/// Who must agree before a previous lease is returned.
 enum Approver {
     Store,
     Partner,
@@ -61,7 +64,7 @@ fn approver_of(cx: &Context<'_, '_>, leases: &Leases, prefix: Prefix) -> Approve
     match leases.owner_of(prefix) {
         _ if !leases.records().is_free(prefix) => Approver::Store,
         Owner::Nobody => Approver::Store,
-        Owner::Partner(_) if is_off(Mechanism::ReturnNeedsOwner) => Approver::Store,
+        Owner::Partner(_) if !return_needs_owner() => Approver::Store,
         Owner::Partner(partner)
             if leases
                 .session()
@@ -72,6 +75,12 @@ fn approver_of(cx: &Context<'_, '_>, leases: &Leases, prefix: Prefix) -> Approve
         }
         Owner::Partner(_) | Owner::Closed | Owner::Me => Approver::None,
     }
+}
+
+/// R7: whether a free lease in a partner's range is returned only by that partner, which may have reassigned it.
+/// Always true, unless a simulation disables the safeguard.
+fn return_needs_owner() -> bool {
+    !is_off(Mechanism::ReturnNeedsOwner)
 }
 
 /// What [`regain`] would promise. `None` leaves the IA to the allocator.
@@ -104,6 +113,7 @@ pub(super) fn regain(
     if extend_held(cx, leases, effects, ia_ref, prefix, answer) {
         return false;
     }
+
     // The approver changes when the lease is freed or its range is returned, so a refusal is not final while the message
     // may wait.
     match approver_of(cx, leases, prefix) {
@@ -112,10 +122,8 @@ pub(super) fn regain(
         }
         Approver::Store => adopt(cx, leases, ia_ref, &[prefix]),
         Approver::Partner if cx.may_wait => {
-            let (pool, extra) = (
-                leases.own_network().pool_of(prefix).map(|pool| pool.id),
-                cx.extra(),
-            );
+            let pool = leases.own_network().pool_of(prefix).map(|pool| pool.id);
+            let extra = cx.extra();
             let wanted = LeaseRequest {
                 extra: extra.as_ref(),
                 ias: &cx.message.ias,

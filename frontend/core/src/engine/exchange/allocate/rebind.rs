@@ -24,6 +24,7 @@ pub(super) fn answer(
         Outcome::Reply(plan) => plan,
         other => return other,
     };
+
     match plan.into_outcome() {
         Outcome::Reply(plan) if plan.ias.is_empty() => Outcome::Discard(Discard::NothingToSay),
         other => other,
@@ -37,6 +38,7 @@ fn policy(cx: &Context<'_, '_>, leases: &Leases) -> RenewPolicy {
             not_found: NotFound::Skip,
         };
     }
+
     let knows_all =
         cx.sole_server && leases.session().is_loaded() && leases.session().is_replay_complete();
     let when_unknown = match cx.link.rapid_commit {

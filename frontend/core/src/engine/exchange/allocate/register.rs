@@ -24,19 +24,8 @@ pub(super) fn answer(cx: &Context<'_, '_>, leases: &mut Leases) -> Result<Plan, 
     if !cx.link.register_addresses {
         return Err(Discard::RegistrationOff);
     }
-    let address = Prefix::address(registration.address);
-    if !cx
-        .link
-        .prefixes
-        .iter()
-        .any(|on_link| on_link.contains(address))
-        && !cx
-            .host
-            .is_some_and(|host| host.fixed.iter().any(|fixed| fixed.contains(address)))
-        && !leases
-            .table()
-            .is_in_prefix_of(cx.link.id, cx.duid, registration.address)
-    {
+
+    if !is_on_link_or_delegated(cx, leases, registration.address) {
         leases.registration_log().push(
             RegistrationOutcome::OffLink,
             registration.address,
@@ -44,6 +33,7 @@ pub(super) fn answer(cx: &Context<'_, '_>, leases: &mut Leases) -> Result<Plan, 
         );
         return Err(Discard::RegistrationOffLink);
     }
+
     let link = (cx.link.id, cx.limits.unwrap_or(&cx.link.limits));
     let valid = Lifetime::from_wire(registration.valid_secs);
     leases
@@ -60,9 +50,24 @@ pub(super) fn answer(cx: &Context<'_, '_>, leases: &mut Leases) -> Result<Plan, 
             NoRegistration::TooMany => Discard::TooManyRegistrations,
             NoRegistration::Unavailable => Discard::RegistrationNotNow,
         })?;
+
     Ok(Plan {
         message_type: msg::ADDR_REG_REPLY,
         body: Body::Registration,
         ..Plan::reply()
     })
+}
+
+/// Whether an address is in an on-link prefix, or in a prefix that is reserved for the client or delegated to it.
+fn is_on_link_or_delegated(cx: &Context<'_, '_>, leases: &Leases, bits: u128) -> bool {
+    let address = Prefix::address(bits);
+
+    cx.link
+        .prefixes
+        .iter()
+        .any(|on_link| on_link.contains(address))
+        || cx
+            .host
+            .is_some_and(|host| host.fixed.iter().any(|fixed| fixed.contains(address)))
+        || leases.table().is_in_prefix_of(cx.link.id, cx.duid, bits)
 }

@@ -21,6 +21,7 @@ pub(super) fn answer(cx: &Context<'_, '_>, leases: &mut Leases) -> Result<Plan, 
         status: Some(Status::SUCCESS),
         ..Plan::reply()
     };
+
     for ia in &cx.message.ias {
         let bound = bound_leases(cx, leases, ia);
         let has_fixed =
@@ -29,6 +30,7 @@ pub(super) fn answer(cx: &Context<'_, '_>, leases: &mut Leases) -> Result<Plan, 
             plan.ias.push(IaAnswer::with_status(ia, Status::NO_BINDING));
             continue;
         }
+
         for prefix in distinct_prefixes(ia)
             .into_iter()
             .filter(|prefix| bound.contains(prefix))
@@ -36,6 +38,7 @@ pub(super) fn answer(cx: &Context<'_, '_>, leases: &mut Leases) -> Result<Plan, 
             leases.release(cx.now, cx.ia_ref(ia), prefix);
         }
     }
+
     Ok(plan)
 }
 

@@ -19,7 +19,9 @@ use super::plan::{IaAnswer, IaOutcome, LeaseEntry, Plan, Status};
 use super::previous;
 use crate::codec::{Discard, Ia, MessageKind};
 use crate::engine::exchange::admit::line;
-use crate::engine::exchange::message::{Prefixes, distinct_prefixes, listed_prefixes};
+use crate::engine::exchange::message::{
+    Prefixes, distinct_prefixes, is_listed_in, listed_prefixes,
+};
 use crate::engine::leases::{IaRef, KnownLease, LeaseRequest, Leases, NoLease, ReplyEffects};
 use leasehold_model::line::PSEUDO_DUID_TYPE;
 use leasehold_proto::lease::LeaseState;
@@ -40,6 +42,7 @@ pub(super) fn answer(
         Outcome::Reply(plan) => plan,
         other => return other,
     };
+
     // If one IA is deferred to the partner, defer all: any Reply would stop the client from retransmitting.
     if plan
         .ias
@@ -48,6 +51,7 @@ pub(super) fn answer(
     {
         return Outcome::Discard(Discard::NotOurs);
     }
+
     plan.into_outcome()
 }
 
@@ -63,28 +67,26 @@ pub(super) fn extend_all(
 ) -> Outcome<Plan> {
     let mut plan = Plan::reply();
     let of_others = listed_leases_of_others(cx, leases);
+
     // A held message may be older than the client's leases.
     if !cx.was_held {
-        let is_listed = |prefix| {
-            cx.message
-                .ias
-                .iter()
-                .flat_map(listed_prefixes)
-                .any(|listed| listed == prefix)
-        };
+        let is_listed = |prefix| is_listed_in(cx.message, prefix);
         for ia in &cx.message.ias {
             leases.release_withdrawn(cx.now, cx.ia_ref(ia), cx.sender().peer_address(), is_listed);
         }
     }
+
     plan.ias.extend(
         cx.message
             .ias
             .iter()
             .map(|ia| extend_ia(cx, leases, effects, ia, policy)),
     );
+
     if plan.awaits_decision() {
         return Outcome::Wait(Wait::Decision);
     }
+
     // dhcpcd accepts the first Reply and drops any IA that is missing from it.
     if plan
         .ias
@@ -94,24 +96,28 @@ pub(super) fn extend_all(
     {
         return Outcome::Discard(reason);
     }
+
     plan.withdraw_expiring();
     plan.renew_soon = fixed::awaits_prefix(cx, leases, &plan);
+
     for (ia, answer) in cx.message.ias.iter().zip(&plan.ias) {
         for entry in &answer.entries {
             if entry.valid == Lifetime::ZERO {
-                plan.renew_soon |=
-                    !line::is_leased_elsewhere(leases, cx.link, cx.sender(), cx.host, entry.prefix)
-                        && leases.record_withdrawal(
-                            cx.now,
-                            cx.ia_ref(ia),
-                            cx.sender().peer_address(),
-                            entry.prefix,
-                        );
+                // A fixed lease that another line's router holds is not this client's to give up.
+                if !line::is_leased_elsewhere(leases, cx.link, cx.sender(), cx.host, entry.prefix) {
+                    plan.renew_soon |= leases.record_withdrawal(
+                        cx.now,
+                        cx.ia_ref(ia),
+                        cx.sender().peer_address(),
+                        entry.prefix,
+                    );
+                }
             } else if of_others.contains(&entry.prefix) {
                 leases.record_shared_line(cx.now, entry.prefix, entry.valid);
             }
         }
     }
+
     Outcome::Reply(plan)
 }
 
@@ -125,24 +131,26 @@ fn listed_leases_of_others(cx: &Context<'_, '_>, leases: &Leases) -> Prefixes {
     if !is_by_line || cx.may_be_stale {
         return found;
     }
+
     for prefix in cx.message.ias.iter().flat_map(listed_prefixes) {
         let of_pool = leases
             .records()
             .binding_and_state(prefix)
-            .filter(|(_, state)| *state == LeaseState::Active);
+            .filter(|(_, state)| *state == LeaseState::Active)
+            .map(|(binding, _)| binding);
         let fixed = leases
             .fixed()
             .holder(leases.records(), prefix)
             .map(|(binding, _)| binding);
-        if let Some(holder) = fixed
-            .or(of_pool.map(|(binding, _)| binding))
-            .map(|binding| binding.duid.as_bytes())
+
+        if let Some(holder) = fixed.or(of_pool).map(|binding| binding.duid.as_bytes())
             && holder != cx.duid
             && !holder.starts_with(&PSEUDO_DUID_TYPE)
         {
             found.push(prefix);
         }
     }
+
     found
 }
 
@@ -175,6 +183,17 @@ pub(super) enum WhenUnknown {
     Omit,
 }
 
+/// The leases that an IA lists, and that could be neither extended nor withdrawn at once.
+#[derive(Default)]
+struct Unresolved {
+    unclaimed: Prefixes,
+    adoptable: Prefixes,
+    inquirable: Prefixes,
+    has_unconfirmed: bool,
+    /// Why the IA is omitted if it has no valid lease to list and no claim is pending.
+    discard: Option<Discard>,
+}
+
 /// Extends, withdraws and assigns the leases of one IA.
 fn extend_ia(
     cx: &Context<'_, '_>,
@@ -186,9 +205,12 @@ fn extend_ia(
     if let Some(answer) = fixed::answer(cx, leases, ia, AssignMode::Promise) {
         return answer;
     }
+
     let ia_ref = cx.ia_ref(ia);
     let listed = distinct_prefixes(ia);
     let mut known = known_leases(leases, ia_ref);
+
+    // Listing a restored lease may confirm it (R11). The records are then read again.
     if known
         .iter()
         .any(|lease| lease.confirmation.awaits_renewal())
@@ -198,80 +220,90 @@ fn extend_ia(
         }
         known = known_leases(leases, ia_ref);
     }
-    if let Some(answer) = move_between_classes(cx, leases, effects, ia, (&known, &listed)) {
+
+    if let Some(answer) = move_between_classes(cx, leases, effects, ia, &known, &listed) {
         return answer;
     }
+
     let mut answer = IaAnswer::new(ia);
-    let mut unclaimed = Prefixes::new();
-    let mut adoptable = Prefixes::new();
-    let mut inquirable = Prefixes::new();
-    let mut discard = None;
-    let mut has_unconfirmed = false;
+    let mut unresolved = Unresolved::default();
     for prefix in &listed {
         let mut verdict = classify(cx, leases, ia, &known, *prefix);
         if verdict == ListedLease::Recorded {
             verdict = extend_recorded(cx, leases, effects, ia_ref, &known, *prefix, &mut answer);
         }
+
         match verdict {
             ListedLease::Recorded | ListedLease::OtherIa | ListedLease::Skipped => {}
             ListedLease::NotTheirs => answer.withdraw(*prefix),
             ListedLease::Unclaimed => {
                 leases.record_unclaimed(cx.now, *prefix);
-                unclaimed.push(*prefix);
+                unresolved.unclaimed.push(*prefix);
             }
-            ListedLease::Unknown(reason) => discard = Some(reason),
+            ListedLease::Unknown(reason) => unresolved.discard = Some(reason),
             ListedLease::InNoPool => match policy.not_found {
                 NotFound::Withdraw => answer.withdraw(*prefix),
                 NotFound::Skip => {}
-                NotFound::Defer => discard = Some(Discard::AnothersLease),
+                NotFound::Defer => unresolved.discard = Some(Discard::AnothersLease),
             },
             ListedLease::Unconfirmed => {
-                has_unconfirmed = true;
+                unresolved.has_unconfirmed = true;
                 dispute(cx, leases, ia_ref, *prefix);
                 // A handover may be about to confirm it, so the client is not moved at its first attempt.
                 if cx.message.kind == MessageKind::Renew && !cx.is_retransmission {
-                    discard = Some(Discard::UnrecordedLease);
+                    unresolved.discard = Some(Discard::UnrecordedLease);
                 }
             }
             ListedLease::Inquirable => {
-                discard = Some(Discard::UnrecordedLease);
-                inquirable.push(*prefix);
+                unresolved.discard = Some(Discard::UnrecordedLease);
+                unresolved.inquirable.push(*prefix);
             }
             ListedLease::Adoptable => {
-                discard = Some(Discard::UnrecordedLease);
-                adoptable.push(*prefix);
+                unresolved.discard = Some(Discard::UnrecordedLease);
+                unresolved.adoptable.push(*prefix);
             }
         }
     }
+
     if answer.has_extended() {
         // If the client also lists an unrecorded lease, check whether it was promised; otherwise the address may be
         // assigned to another client.
-        if policy.not_found != NotFound::Defer && inquire(cx, leases, ia_ref, &inquirable, false) {
+        if policy.not_found != NotFound::Defer
+            && inquire(cx, leases, ia_ref, &unresolved.inquirable, false)
+        {
             return await_decision(answer);
         }
+
         // The client has shown which leases it uses, so release the others (R9). A held message does not count: the
         // client may have obtained another lease since, which its next Renew will list.
         if !cx.was_held {
             leases.release_unused(cx.now, ia_ref, &listed);
         }
     } else if !answer.has_live() {
-        if let Some(reason) = discard {
-            let is_adopted = adopt(cx, leases, ia_ref, &adoptable);
+        // The client may still hold a listed lease, so it is neither refused nor given another yet (R7).
+        if let Some(reason) = unresolved.discard {
+            let is_adopted = adopt(cx, leases, ia_ref, &unresolved.adoptable);
             // An IA with a recorded lease gets no new one.
             let may_assign =
                 policy.when_unknown == WhenUnknown::Create && held(cx, &known).next().is_none();
-            let is_pending = inquire(cx, leases, ia_ref, &inquirable, may_assign) || is_adopted;
+            let is_pending =
+                inquire(cx, leases, ia_ref, &unresolved.inquirable, may_assign) || is_adopted;
+
             return if is_pending {
                 await_decision(answer)
             } else {
                 omit(answer, reason)
             };
         }
+
+        // Fall back on the IA's unlisted leases, then on its previous lease, and then on a new one.
         for prefix in held(cx, &known).filter(|prefix| !listed.contains(prefix)) {
             extend_held(cx, leases, effects, ia_ref, prefix, &mut answer);
         }
+
         if !answer.has_live() {
-            let may_regain = policy.when_unknown == WhenUnknown::Create && unclaimed.is_empty();
+            let may_regain =
+                policy.when_unknown == WhenUnknown::Create && unresolved.unclaimed.is_empty();
             if may_regain
                 && let Some(prefix) = previous::find(cx, leases, ia, &known)
                 && previous::regain(cx, leases, effects, ia, prefix, &mut answer)
@@ -279,32 +311,50 @@ fn extend_ia(
                 return await_decision(answer);
             }
         }
+
         if !answer.has_live() {
-            create_binding(
-                cx,
-                leases,
-                effects,
-                ia,
-                (&known, &unclaimed),
-                policy.when_unknown,
-                &mut answer,
-            );
+            match policy.when_unknown {
+                WhenUnknown::Create => {
+                    create_binding(
+                        cx,
+                        leases,
+                        effects,
+                        ia,
+                        &known,
+                        &unresolved.unclaimed,
+                        &mut answer,
+                    );
+                }
+                // The withdrawn lease is a sufficient response.
+                WhenUnknown::NoBinding | WhenUnknown::Omit if !answer.entries.is_empty() => {}
+                WhenUnknown::NoBinding => answer.status = Some(Status::NO_BINDING),
+                WhenUnknown::Omit => answer.outcome = IaOutcome::Omitted(Discard::NothingToSay),
+            }
         }
+
         // A refusal would make the client drop a lease that may be valid.
-        if has_unconfirmed && !answer.has_live() {
+        if unresolved.has_unconfirmed && !answer.has_live() {
             return omit(answer, Discard::UnrecordedLease);
         }
     }
+
     if let Some(old) = find_orphaned(leases, &answer) {
         replace(cx, leases, effects, ia, &known, old, &mut answer);
         if answer.outcome == IaOutcome::Unavailable {
             return answer;
         }
     }
-    for prefix in unclaimed {
+
+    withdraw_unclaimed(&mut answer, &unresolved.unclaimed, policy.not_found);
+    answer
+}
+
+/// Withdraws the listed leases that are certainly unassigned, if the policy calls for that.
+fn withdraw_unclaimed(answer: &mut IaAnswer, unclaimed: &[Prefix], not_found: NotFound) {
+    for &prefix in unclaimed {
         // An unknown address is not withdrawn (SV-344) unless the client attributes it to this server or gets a
         // replacement. In the latter case it would use both, and the old address will eventually be reassigned.
-        let is_withdrawn = match policy.not_found {
+        let is_withdrawn = match not_found {
             NotFound::Withdraw => true,
             NotFound::Skip => answer.has_extended(),
             NotFound::Defer => false,
@@ -316,7 +366,6 @@ fn extend_ia(
             answer.withdraw(prefix);
         }
     }
-    answer
 }
 
 /// Moves a client out of a pool whose classes it has left (SV-157), for example from quarantine into service. This
@@ -332,7 +381,8 @@ fn move_between_classes(
     leases: &mut Leases,
     effects: &mut ReplyEffects,
     ia: &Ia<'_>,
-    (known, listed): (&[KnownLease], &Prefixes),
+    known: &[KnownLease],
+    listed: &Prefixes,
 ) -> Option<IaAnswer> {
     // The pool may have moved to another logical server of this frontend, while the client still addresses the old one.
     let is_in_use = |lease: &KnownLease| {
@@ -347,12 +397,14 @@ fn move_between_classes(
             && is_in_use(lease)
             && leases.own_network().pool_contains(lease.pool, lease.prefix)
     };
+
     let old = known.iter().find(is_disallowed)?.prefix;
     let disallowed: Prefixes = known
         .iter()
         .filter(is_disallowed)
         .map(|lease| lease.prefix)
         .collect();
+
     let ia_ref = cx.ia_ref(ia);
     let mut answer = IaAnswer::new(ia);
     for prefix in held(cx, known).filter(|prefix| !disallowed.contains(prefix)) {
@@ -360,6 +412,7 @@ fn move_between_classes(
             extend_held(cx, leases, effects, ia_ref, prefix, &mut answer);
         }
     }
+
     if !answer.has_extended() {
         let hints = Hints::replacing(cx, ia, old);
         let extra = cx.extra();
@@ -374,11 +427,13 @@ fn move_between_classes(
     {
         leases.release_unused(cx.now, ia_ref, listed);
     }
+
     for prefix in disallowed {
         if listed.contains(&prefix) {
             answer.withdraw(prefix);
         }
     }
+
     Some(answer)
 }
 
@@ -419,9 +474,11 @@ fn replace(
             extend_held(cx, leases, effects, cx.ia_ref(ia), prefix, answer);
         }
     }
+
     if answer.has_extended() {
         return;
     }
+
     let hints = Hints::replacing(cx, ia, old);
     let extra = cx.extra();
     let wanted = hints.to_request(cx, extra.as_ref(), orphans);
@@ -458,6 +515,7 @@ fn inquire(
         if !cx.try_claim(false) {
             break;
         }
+
         let pool = leases.own_network().pool_of(*prefix).map(|pool| pool.id);
         let open = pool.filter(|pool| may_assign && cx.pools.contains(*pool));
         let extra = cx.extra();
@@ -471,29 +529,22 @@ fn inquire(
     is_pending
 }
 
-/// Creates a binding for an IA that has none, if the policy allows.
+/// Creates a binding for an IA that has none. The `unclaimed` leases serve as hints.
 fn create_binding(
     cx: &Context<'_, '_>,
     leases: &mut Leases,
     effects: &mut ReplyEffects,
     ia: &Ia<'_>,
-    (known, unclaimed): (&[KnownLease], &[Prefix]),
-    when_unknown: WhenUnknown,
+    known: &[KnownLease],
+    unclaimed: &[Prefix],
     answer: &mut IaAnswer,
 ) {
-    match when_unknown {
-        WhenUnknown::Create => {
-            let hints = Hints::among(cx, leases, ia, unclaimed.iter().copied());
-            let extra = cx.extra();
-            let wanted = hints.to_request(cx, extra.as_ref(), count_unusable(cx, known));
-            match create(cx, leases, effects, ia, &wanted) {
-                Ok(terms) => answer.entries.push(extended(terms)),
-                Err(refusal) => refuse(answer, refusal),
-            }
-        }
-        // The withdrawn lease is a sufficient response.
-        WhenUnknown::NoBinding | WhenUnknown::Omit if !answer.entries.is_empty() => {}
-        WhenUnknown::NoBinding => answer.status = Some(Status::NO_BINDING),
-        WhenUnknown::Omit => answer.outcome = IaOutcome::Omitted(Discard::NothingToSay),
+    let hints = Hints::among(cx, leases, ia, unclaimed.iter().copied());
+    let extra = cx.extra();
+    let wanted = hints.to_request(cx, extra.as_ref(), count_unusable(cx, known));
+
+    match create(cx, leases, effects, ia, &wanted) {
+        Ok(terms) => answer.entries.push(extended(terms)),
+        Err(refusal) => refuse(answer, refusal),
     }
 }

@@ -27,6 +27,7 @@ pub(super) fn answer(
     effects: &mut ReplyEffects,
 ) -> Outcome<Plan> {
     let mut plan = Plan::reply();
+
     // In a Solicit the address is only a hint. After NotOnLink, dhcpcd would repeat its Solicit forever.
     let is_request = cx.message.kind == MessageKind::Request;
     let is_off_link = |ia: &Ia<'_>| {
@@ -38,6 +39,7 @@ pub(super) fn answer(
     {
         return Outcome::Discard(reason);
     }
+
     // Wait before recording either lease of a router, so that the store gets them together.
     if cx.may_wait && !cx.partner_assigns && cx.message.ias.len() == 2 {
         for ia in cx.message.ias.iter().filter(|ia| !is_off_link(ia)) {
@@ -47,19 +49,23 @@ pub(super) fn answer(
             return Outcome::Wait(Wait::Range(pools));
         }
     }
+
     for ia in &cx.message.ias {
-        plan.ias.push(if is_off_link(ia) {
+        let answer = if is_off_link(ia) {
             IaAnswer::with_status(ia, Status::NOT_ON_LINK)
         } else {
             fixed::answer(cx, leases, ia, AssignMode::Promise)
                 .unwrap_or_else(|| assign(cx, leases, effects, ia))
-        });
+        };
+        plan.ias.push(answer);
     }
+
     for answer in &plan.ias {
         for entry in answer.entries.iter().filter(|entry| entry.extended) {
             leases.mark_requested(entry.prefix);
         }
     }
+
     plan.into_outcome()
 }
 
@@ -70,7 +76,8 @@ fn prepare(cx: &Context<'_, '_>, leases: &mut Leases, effects: &mut ReplyEffects
         .is_some_and(|host| host.fixed.iter().any(|fixed| fixed.kind() == ia.kind));
     let existing = IaLeases::of(cx, leases, ia);
     if !has_reservation && existing.kept.is_empty() && existing.previous.is_none() {
-        let (hints, extra) = (Hints::of(cx, leases, ia), cx.extra_if_bounded());
+        let hints = Hints::of(cx, leases, ia);
+        let extra = cx.extra_if_bounded();
         let wanted = hints.to_request(cx, extra.as_ref(), existing.replaces);
         leases.prepare(cx.now, cx.ia_ref(ia), &wanted, effects);
     }
@@ -86,45 +93,55 @@ fn assign(
     let mut answer = IaAnswer::new(ia);
     let ia_ref = cx.ia_ref(ia);
     let existing = IaLeases::of(cx, leases, ia);
+
+    // A prefix that the client prefers replaces its current ones.
     for alternative in &existing.alternatives {
         let extra = cx.extra();
         let hints = Hints::with_length(alternative.length, cx, leases, ia);
         let wanted = hints.to_request(cx, extra.as_ref(), existing.kept.len());
+
         if refer(cx, leases, ia, &wanted) {
             return await_decision(answer);
         }
+
+        // If only one prefix will do, check what the allocator would choose before recording it.
         if alternative.only.is_some() {
             let offered = leases.offer(cx.now, ia_ref, &wanted, effects);
             if !offered.is_ok_and(|offered| alternative.is_met_by(&offered)) {
                 continue;
             }
         }
+
         if let Ok(terms) = leases.create(cx.now, ia_ref, &wanted, effects) {
             answer.entries.push(extended(terms));
             return answer;
         }
     }
+
     for prefix in &existing.kept {
         extend_held(cx, leases, effects, ia_ref, *prefix, &mut answer);
     }
+
     if answer.entries.is_empty()
         && let Some(prefix) = existing.previous
         && previous::regain(cx, leases, effects, ia, prefix, &mut answer)
     {
         return await_decision(answer);
     }
+
     if answer.entries.is_empty() {
-        let (hints, extra) = (
-            Hints::of(cx, leases, ia).preferring(leases, existing.previous),
-            cx.extra(),
-        );
+        let hints = Hints::of(cx, leases, ia).preferring(leases, existing.previous);
+        let extra = cx.extra();
         let wanted = hints.to_request(cx, extra.as_ref(), existing.replaces);
         let terms = create(cx, leases, effects, ia, &wanted);
+
+        // Without a replacement, the client keeps its leases from pools that are closed to it.
         if terms.is_err() {
             for prefix in &existing.disallowed {
                 extend_held(cx, leases, effects, ia_ref, *prefix, &mut answer);
             }
         }
+
         let remaining = |prefix| remaining_entry(cx, leases, ia_ref, prefix);
         match terms {
             Ok(terms) => answer.entries.push(extended(terms)),
@@ -132,6 +149,7 @@ fn assign(
             Err(refusal) => existing.apply_refusal(refusal, &mut answer, remaining),
         }
     }
+
     answer
 }
 
@@ -171,17 +189,21 @@ impl IaLeases {
                 };
             list.push(lease.prefix);
         }
+
         existing.replaces =
             existing.orphaned.len() + existing.disallowed.len() + count_unusable(cx, &known);
         existing.previous = previous::find(cx, leases, ia, &known);
-        match existing.previous {
-            _ if ia.kind == IaKind::Na => {}
-            _ if !existing.kept.is_empty() => existing.follow_hints(cx, leases, ia, &known),
-            Some(previous) if !listed_prefixes(ia).any(|listed| listed == previous) => {
-                existing
-                    .add_better_lengths(cx, ia, |lengths| lengths.contains(&previous.len_bits()));
-            }
-            _ => {}
+
+        if ia.kind == IaKind::Na {
+            return existing;
+        }
+
+        if !existing.kept.is_empty() {
+            existing.follow_hints(cx, leases, ia, &known);
+        } else if let Some(previous) = existing.previous
+            && !listed_prefixes(ia).any(|listed| listed == previous)
+        {
+            existing.add_better_lengths(cx, ia, |lengths| lengths.contains(&previous.len_bits()));
         }
         existing
     }
@@ -207,6 +229,7 @@ impl IaLeases {
             keep_length(&mut self.kept, kept.len_bits());
             return;
         }
+
         let is_ours = |prefix: &Prefix| {
             leases
                 .own_network()
@@ -223,6 +246,7 @@ impl IaLeases {
                 only: length.map(|_| hinted),
             });
         }
+
         if length.is_none() && self.alternatives.is_empty() {
             // The client may have accumulated prefixes of several lengths. Keep those with the length of the one that
             // expires last; its next Renew will show that the rest are unused.
@@ -233,6 +257,7 @@ impl IaLeases {
                 keep_length(&mut self.kept, last.prefix.len_bits());
             }
         }
+
         let mut kept = std::mem::take(&mut self.kept);
         self.add_better_lengths(cx, ia, |lengths| {
             let candidates = kept
@@ -255,6 +280,7 @@ impl IaLeases {
         mut has_one_of: impl FnMut(RangeInclusive<u8>) -> bool,
     ) {
         let Some(hint) = length_hint(ia) else { return };
+
         let better = cx
             .pools
             .lengths_from(hint)
@@ -276,6 +302,7 @@ impl IaLeases {
                 .entries
                 .extend(self.orphaned.iter().filter_map(|prefix| remaining(*prefix)));
         }
+
         if answer.entries.is_empty() {
             refuse(answer, refusal);
         }

@@ -34,6 +34,7 @@ pub(super) fn answer(
         }
         return outcome;
     }
+
     let mut plan = Plan::advertise();
     // The leases offered to earlier IAs of this message. No other IA may get them (SV-212). Offers are not recorded, so
     // the new ones among them are counted here for the limits.
@@ -44,6 +45,7 @@ pub(super) fn answer(
             plan.ias.push(answer);
             continue;
         }
+
         let mut is_new = false;
         let answer = offer(cx, leases, ia, |wanted, scope| {
             let wanted = LeaseRequest {
@@ -63,10 +65,12 @@ pub(super) fn answer(
             is_new |= terms.is_ok();
             terms
         });
+
         new += u32::from(is_new);
         offered.extend(answer.entries.iter().map(|entry| entry.prefix));
         plan.ias.push(answer);
     }
+
     plan.into_outcome()
 }
 
@@ -107,6 +111,8 @@ fn offer(
     let ia_ref = cx.ia_ref(ia);
     let existing = IaLeases::of(cx, leases, ia);
     let extra = cx.extra_if_bounded();
+
+    // A prefix that the client prefers replaces its current ones.
     for alternative in &existing.alternatives {
         let hints = Hints::with_length(alternative.length, cx, leases, ia);
         let wanted = hints.to_request(cx, extra.as_ref(), existing.kept.len());
@@ -117,6 +123,7 @@ fn offer(
             return answer;
         }
     }
+
     let remaining = |prefix| remaining_entry(cx, leases, ia_ref, prefix);
     let extension_of = |prefix: &Prefix| {
         let extension = leases
@@ -127,20 +134,22 @@ fn offer(
     answer
         .entries
         .extend(existing.kept.iter().filter_map(extension_of));
+
     if answer.entries.is_empty()
         && let Some(prefix) = existing.previous
         && let Some(terms) = previous::offer(cx, leases, ia_ref, prefix)
     {
         answer.entries.push(extended(terms));
     }
+
     if answer.entries.is_empty() {
         let hints = Hints::of(cx, leases, ia).preferring(leases, existing.previous);
-        match offer(
-            &hints.to_request(cx, extra.as_ref(), existing.replaces),
-            Scope::AllPools,
-        ) {
+        let wanted = hints.to_request(cx, extra.as_ref(), existing.replaces);
+        match offer(&wanted, Scope::AllPools) {
             Ok(terms) => answer.entries.push(extended(terms)),
             Err(refusal) => {
+                // Without a replacement, the client keeps its leases from pools that are closed to
+                // it.
                 answer
                     .entries
                     .extend(existing.disallowed.iter().filter_map(extension_of));
@@ -150,6 +159,7 @@ fn offer(
             }
         }
     }
+
     answer
 }
 
