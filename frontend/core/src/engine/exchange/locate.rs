@@ -104,15 +104,20 @@ fn choose_relayed(
         if is_global && let Some(link) = topology.link_of_address(address.to_bits()) {
             return Some((link, LinkSource::LinkAddress));
         }
+
         // Fall back to the configured selectors (SV-153). The relay's own address comes from the enclosing level or
         // the datagram.
         let enclosing = at.checked_sub(1).and_then(|outer| levels.get(outer));
         let relay = enclosing.map_or(packet.source, |outer| outer.header.peer_address);
         let selected = topology.link_by_selector(level, relay.to_bits());
+
+        // A relay that sends a link-address has named the client's link, even if that link is
+        // unknown here. An outer level would only give the link of that relay.
         if selected.is_some() || !address.is_unspecified() {
             return selected.map(|link| (link, LinkSource::Selector));
         }
     }
+
     received_on
 }
 

@@ -27,6 +27,7 @@ pub(super) fn extra_of(
     // An oversized chain is not stored, so Reconfigure cannot reach the client.
     let mut relay_chain = ChainBuf::new();
     let fits = relay.is_none_or(|chain| write_chain(chain, &mut relay_chain).is_some());
+
     let relay = RelayData {
         relay_chain: &relay_chain,
         ..endpoints(relay, source)
@@ -53,6 +54,7 @@ pub(super) fn read<T>(
     if let Some(chain) = relay {
         write_chain(chain, &mut relay_chain)?;
     }
+
     Some(read(RelayData {
         relay_chain: &relay_chain,
         ..endpoints(relay, source)
@@ -60,10 +62,8 @@ pub(super) fn read<T>(
 }
 
 /// The client's address and that of the outermost relay, without the chain between them.
-fn endpoints(
-    relay: Option<&RelayChain<'_>>,
-    (address, port): (Ipv6Addr, u16),
-) -> RelayData<'static> {
+fn endpoints(relay: Option<&RelayChain<'_>>, source: (Ipv6Addr, u16)) -> RelayData<'static> {
+    let (address, port) = source;
     RelayData {
         peer_address: relay.map_or(address, |chain| chain.innermost().header.peer_address),
         relay_chain: &[],
@@ -83,6 +83,7 @@ fn kept_options<'a>(level: &RelayLevel<'a>) -> impl Iterator<Item = (u16, &'a [u
 /// innermost has none (RFC 5007 §4.1.2.4). Writes nothing and returns `None` if they are too long.
 fn write_chain(chain: &RelayChain<'_>, out: &mut ChainBuf) -> Option<()> {
     const OPTION_HEADER_LEN: usize = 4;
+
     let inner_levels = chain.levels().len() - 1;
     let options = chain
         .levels()
@@ -95,23 +96,29 @@ fn write_chain(chain: &RelayChain<'_>, out: &mut ChainBuf) -> Option<()> {
     if len > CHAIN_LEN_MAX {
         return None;
     }
-    let begin_option = |out: &mut ChainBuf, code: u16, len: usize| {
-        out.extend_from_slice(
-            [code.to_be_bytes(), u16::try_from(len).ok()?.to_be_bytes()].as_flattened(),
-        );
-        Some(())
-    };
+
     for (depth, level) in chain.levels().iter().enumerate() {
         out.extend_from_slice(&[msg::RELAY_FORWARD, level.header.hop_count]);
         out.extend_from_slice(&level.header.link_address.octets());
         out.extend_from_slice(&level.header.peer_address.octets());
+
         for (code, data) in kept_options(level) {
-            begin_option(out, code, data.len())?;
+            write_option_header(out, code, data.len())?;
             out.extend_from_slice(data);
         }
+
+        // The Relay Message option contains all the remaining levels.
         if depth < inner_levels {
-            begin_option(out, opt::RELAY_MESSAGE, len - out.len() - OPTION_HEADER_LEN)?;
+            let inner_len = len - out.len() - OPTION_HEADER_LEN;
+            write_option_header(out, opt::RELAY_MESSAGE, inner_len)?;
         }
     }
+
+    Some(())
+}
+
+fn write_option_header(out: &mut ChainBuf, code: u16, len: usize) -> Option<()> {
+    let len = u16::try_from(len).ok()?;
+    out.extend_from_slice([code.to_be_bytes(), len.to_be_bytes()].as_flattened());
     Some(())
 }

@@ -95,6 +95,7 @@ impl Exchange {
         if !self.wakeups.is_empty() || self.unserved.is_searching() {
             return Some(LocalTime::ZERO);
         }
+
         [
             self.hold_queue.next_due(),
             self.pending.next_due(),

@@ -39,6 +39,7 @@ pub(crate) fn check_client(
     let lacks_accept = topology.link(link).require_reconfigure_accept
         && message.kind == MessageKind::Solicit
         && !message.reconfigure_accept;
+
     if is_dropped || lacks_accept || !topology.serves(link, classes) {
         return Err(Discard::ClientNotAllowed);
     }
@@ -50,14 +51,16 @@ pub(crate) fn check_rate(
     rates: &mut RateLimiter,
     hash: SipHasher13,
     now: LocalTime,
-    (link, limits): (LinkId, &Limits),
-    Sender {
+    link: LinkId,
+    limits: &Limits,
+    sender: Sender<'_, '_>,
+    client: u64,
+) -> Result<(), Discard> {
+    let Sender {
         message,
         relay,
         packet,
-    }: Sender<'_, '_>,
-    client: u64,
-) -> Result<(), Discard> {
+    } = sender;
     let work = match message.kind {
         MessageKind::Solicit
         | MessageKind::Confirm
@@ -66,8 +69,10 @@ pub(crate) fn check_rate(
         _ => Work::Leases,
     };
     let on_link = |key: u64| key ^ u64::from(link.0).rotate_left(32);
+
     let is_port_bounded = limits.messages_per_port != u32::MAX;
     let port = (relay.is_some() || is_port_bounded).then(|| port(hash, relay, packet));
+
     // The key includes the source address, so that spoofing a DUID from elsewhere does not use up that client's
     // allowance.
     let source = relay.map_or(packet.source, RelayChain::client_address);
@@ -76,14 +81,20 @@ pub(crate) fn check_rate(
         _ => 0,
     };
     let client_key = mix_source(client, source.to_bits()) ^ relay_port;
-    let bounded = port.filter(|port| is_port_bounded && port.is_distinct);
-    if !rates.try_acquire(now, on_link(client_key), limits.messages_per_client, work)
-        || bounded.is_some_and(|port| {
-            !rates.try_acquire(now, on_link(port.id), limits.messages_per_port, work)
-        })
+
+    if !rates.try_acquire(now, on_link(client_key), limits.messages_per_client, work) {
+        return Err(Discard::RateLimited);
+    }
+
+    // If the relays do not identify their ports, this limit would apply to all their clients together.
+    if let Some(port) = port
+        && is_port_bounded
+        && port.is_distinct
+        && !rates.try_acquire(now, on_link(port.id), limits.messages_per_port, work)
     {
         return Err(Discard::RateLimited);
     }
+
     Ok(())
 }
 
@@ -91,10 +102,8 @@ pub(crate) fn check_rate(
 /// collides with another client, and a cheap folded multiply (as in wyhash) is enough.
 fn mix_source(client: u64, source: u128) -> u64 {
     let half = |bits: u128| u64::try_from(bits & u128::from(u64::MAX)).unwrap_or_default();
-    let (network, host) = (
-        half(source >> 64) ^ client,
-        half(source) ^ client.rotate_left(32),
-    );
+    let network = half(source >> 64) ^ client;
+    let host = half(source) ^ client.rotate_left(32);
     let product = u128::from(network) * u128::from(host);
     half(product >> 64) ^ half(product) ^ client
 }
@@ -113,6 +122,7 @@ fn port(mut hash: SipHasher13, relay: Option<&RelayChain<'_>>, packet: &Packet<'
     let link_layer = relay.and_then(RelayChain::client_link_layer);
     // No DUID starts with these bytes, so clients and ports never share a bucket.
     hash.write(&[0, 0, 0, u8::from(link_layer.is_some())]);
+
     let path = relay.and_then(|chain| path_to_port(chain.levels()));
     if let Some(link_layer) = link_layer {
         hash.write(link_layer);
@@ -120,6 +130,7 @@ fn port(mut hash: SipHasher13, relay: Option<&RelayChain<'_>>, packet: &Packet<'
         hash.write(&packet.source.octets());
         write_path(&mut hash, path.unwrap_or_default());
     }
+
     Port {
         id: hash.finish(),
         is_distinct: relay.is_none() || link_layer.is_some() || path.is_some(),
@@ -129,7 +140,7 @@ fn port(mut hash: SipHasher13, relay: Option<&RelayChain<'_>>, packet: &Packet<'
 #[derive(Debug, Clone, Copy, Default)]
 struct Bucket {
     owner: u64,
-    /// In nanoseconds of local time.
+    /// The time until which the owner's past messages use up its rate, in nanoseconds of local time.
     paid_at: u64,
 }
 
@@ -170,21 +181,27 @@ impl RateLimiter {
         if self.sets.is_empty() {
             self.sets = vec![[Bucket::default(); WAYS]; SETS];
         }
+
         let now = now.as_nanos();
         let window = u64::try_from(WINDOW.as_nanos()).unwrap_or(u64::MAX);
         let cost = window / u64::from(per_window.max(1));
+
         // Even a limit of one message must admit a Solicit.
         let room = if work == Work::New {
             (window / SHARES * SHARE_OF_NEW).max(cost)
         } else {
             window
         };
+
+        // Use the owner's bucket, or else the one with the earliest time.
         let set = usize::try_from(owner % SETS as u64).expect("a remainder of a small number");
         let set = &mut self.sets[set];
-        let at = set.iter().position(|bucket| bucket.owner == owner);
-        let least = || (0..WAYS).min_by_key(|at| set[*at].paid_at).unwrap_or(0);
-        let at = at.unwrap_or_else(least);
+        let at = set
+            .iter()
+            .position(|bucket| bucket.owner == owner)
+            .unwrap_or_else(|| (0..WAYS).min_by_key(|at| set[*at].paid_at).unwrap_or(0));
         let bucket = &mut set[at];
+
         let paid_at = if bucket.owner == owner {
             bucket.paid_at.max(now)
         } else {
@@ -193,6 +210,7 @@ impl RateLimiter {
         if paid_at.saturating_add(cost) > now.saturating_add(room) {
             return false;
         }
+
         *bucket = Bucket {
             owner,
             paid_at: paid_at.saturating_add(cost),

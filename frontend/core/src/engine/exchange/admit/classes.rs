@@ -45,8 +45,17 @@ pub(crate) struct Environment<'a> {
     pub(crate) host: Option<&'a Host>,
     /// The classes to which the link's lookup assigns a client without a host.
     pub(crate) listed: &'a [String],
-    /// Set once leases are chosen: the classes already matched, and the names of the leases' pools.
-    pub(crate) leased: Option<(&'a [usize], &'a [&'a str])>,
+    /// Set once leases are chosen.
+    pub(crate) leased: Option<Leased<'a>>,
+}
+
+/// What is known about a client once its leases are chosen.
+#[derive(Clone, Copy)]
+pub(crate) struct Leased<'a> {
+    /// The classes that it has already matched.
+    pub(crate) classes: &'a [usize],
+    /// The names of its leases' pools.
+    pub(crate) pools: &'a [&'a str],
 }
 
 /// Classifies a client. One without a Client ID has no classes (SV-351).
@@ -72,29 +81,38 @@ fn evaluate(
     let levels = sender.relay.map(RelayChain::levels).unwrap_or_default();
     let relays: SmallVec<[_; 2]> = levels.iter().map(relay_facts).collect();
     let mut facts = facts(sender, &environment, &relays);
-    // Finding it scans the relay's options.
+    // Finding the MAC address scans the relay's options, so it is skipped if no class needs it.
     if index.needs_mac {
         facts.mac = host::mac_of(sender);
     }
+
     // Explanations use a separate evaluator, so that tracing does not consume the message's cost budget.
-    let (mut evaluator, mut explainer) = (Evaluator::new(&facts), Evaluator::new(&facts));
+    let mut evaluator = Evaluator::new(&facts);
+    let mut explainer = Evaluator::new(&facts);
+
     let host_classes = environment
         .host
         .map_or(environment.listed, |host| &host.settings().classes);
     let candidates = index.expressions.candidates(&facts);
     // A host may list a class whose expression is false, and a trace explains every class.
     let visits_all = !host_classes.is_empty() || event.is_some();
+
     for at in (0..index.tests.len()).filter(|at| visits_all || candidates.contains(*at)) {
-        let (class, tests) = (&environment.network.classes[at], &index.tests[at]);
+        let class = &environment.network.classes[at];
+        let tests = &index.tests[at];
+
+        // Classes that depend on pools are evaluated in a second pass, once the leases are chosen.
+        // That pass keeps the results of the first for all other classes.
         if class.needs_pools != environment.leased.is_some() {
             if environment
                 .leased
-                .is_some_and(|(before, _)| before.contains(&at))
+                .is_some_and(|leased| leased.classes.contains(&at))
             {
                 evaluator.classes.push(at);
             }
             continue;
         }
+
         let is_listed = host_classes.contains(&class.name);
         let failed = tests.iter().find(|test| is_listed || !passes(test, sender));
         let expression = if is_listed || failed.is_some() {
@@ -108,18 +126,30 @@ fn evaluate(
             None => Ok(failed.is_none() && !tests.is_empty()),
         };
         let is_member = is_listed || holds == Ok(true);
+
         if let Some(event) = event.as_deref_mut() {
             explainer.classes.clone_from(&evaluator.classes);
             let parts = expression
                 .map(|test| explainer.explain(test))
                 .unwrap_or_default();
-            trace_class(event, class, is_member, (is_listed, failed), parts);
+            trace_class(
+                event,
+                class,
+                is_member,
+                Evidence {
+                    is_listed,
+                    failed,
+                    parts,
+                },
+            );
         }
+
         holds.map_err(|_| Discard::TestsTooCostly)?;
         if is_member {
             evaluator.classes.push(at);
         }
     }
+
     Ok(evaluator.classes)
 }
 
@@ -150,6 +180,7 @@ pub(crate) fn value_of(
         mac: host::mac_of(sender),
         ..facts(sender, environment, &relays)
     };
+
     let mut evaluator = Evaluator::new(&facts);
     evaluator.classes.clone_from(classes);
     evaluator.value_of(expression)
@@ -164,16 +195,18 @@ fn relay_facts<'m>(level: &RelayLevel<'m>) -> RelayFacts<'m> {
 }
 
 fn facts<'a>(
-    Sender {
-        message, packet, ..
-    }: Sender<'a, '_>,
+    sender: Sender<'a, '_>,
     environment: &Environment<'a>,
     relays: &'a [RelayFacts<'a>],
 ) -> Facts<'a> {
+    let Sender {
+        message, packet, ..
+    } = sender;
     let interface = environment
         .interfaces
         .iter()
         .find(|interface| interface.index == packet.interface_index);
+
     Facts {
         message_type: message.kind.to_wire(),
         transaction_id: message.transaction_id.0,
@@ -186,7 +219,7 @@ fn facts<'a>(
         link: &environment.link.name,
         mac: None,
         is_known: environment.host.is_some(),
-        pools: environment.leased.map_or(&[], |(_, pools)| pools),
+        pools: environment.leased.map_or(&[], |leased| leased.pools),
     }
 }
 
@@ -199,6 +232,7 @@ pub(crate) fn lifetimes_of(
         .as_ref()
         .map(|host| host.settings().lifetimes)
         .unwrap_or_default();
+
     for class in classes.iter().map(|at| &network.classes[*at].lifetimes) {
         lifetimes.preferred = lifetimes.preferred.or(class.preferred);
         lifetimes.valid = lifetimes.valid.or(class.valid);
@@ -209,13 +243,14 @@ pub(crate) fn lifetimes_of(
 /// The link's limits with class overrides applied; `None` if there are none. For each limit, the first class that
 /// sets it wins.
 pub(crate) fn limits_of(network: &Network, link: &Link, classes: &[usize]) -> Option<Limits> {
-    let overrides = classes
-        .iter()
-        .rev()
-        .filter_map(|at| network.classes[*at].limits.as_ref());
-    overrides.fold(None, |limits, overrides| {
-        Some(limits.unwrap_or(link.limits).with(Some(overrides)))
-    })
+    // Apply the classes in reverse order, so that earlier ones overwrite later ones.
+    let mut limits: Option<Limits> = None;
+    for at in classes.iter().rev() {
+        if let Some(overrides) = network.classes[*at].limits.as_ref() {
+            limits = Some(limits.unwrap_or(link.limits).with(Some(overrides)));
+        }
+    }
+    limits
 }
 
 /// The Preference of the first of these classes that has one.
@@ -225,6 +260,7 @@ pub(crate) fn preference_of(network: &Network, classes: &[usize]) -> Option<u8> 
         .find_map(|at| network.classes[*at].preference)
 }
 
+/// Whether the message has one of the test's values in the test's field.
 fn passes(test: &ClientTest, sender: Sender<'_, '_>) -> bool {
     let Sender {
         message,
@@ -236,10 +272,12 @@ fn passes(test: &ClientTest, sender: Sender<'_, '_>) -> bool {
             .binary_search_by(|value| value.as_slice().cmp(field))
             .is_ok()
     };
+
     let levels = relay.map(RelayChain::levels).unwrap_or_default();
     let innermost = |field: for<'l> fn(&RelayLevel<'l>) -> Option<&'l [u8]>| {
         levels.iter().rev().find_map(field).is_some_and(matches)
     };
+
     match test.field {
         ClientField::Unspecified => false,
         ClientField::Duid => message.client_id.is_some_and(matches),
@@ -261,6 +299,8 @@ fn passes(test: &ClientTest, sender: Sender<'_, '_>) -> bool {
                     .is_some_and(|direct| matches(&direct))
         }
         ClientField::Relay => {
+            // The outermost relay's address is the datagram's source. Each other relay's is the
+            // peer-address of the level around it.
             let inner = levels
                 .split_last()
                 .map(|(_, outer)| outer)
@@ -290,28 +330,40 @@ const PARTS_MAX: usize = 12;
 
 const TEST_CHARS_MAX: usize = 1200;
 
-/// Records whether the client is in a class, and why: its host lists the class, a field test `failed`, or the
-/// expression evaluated these `parts`.
-fn trace_class(
-    event: &mut TraceEvent,
-    class: &Class,
-    is_member: bool,
-    (is_listed, failed): (bool, Option<&ClientTest>),
-    mut parts: Vec<String>,
-) {
+/// What decided whether a client is in a class.
+struct Evidence<'a> {
+    /// The client's host or lookup lists the class.
+    is_listed: bool,
+    /// The first field test that failed. Meaningless if the class is listed.
+    failed: Option<&'a ClientTest>,
+    /// The tests that the class's expression evaluated.
+    parts: Vec<String>,
+}
+
+/// Records whether the client is in a class, and why.
+fn trace_class(event: &mut TraceEvent, class: &Class, is_member: bool, evidence: Evidence<'_>) {
+    let Evidence {
+        is_listed,
+        failed,
+        mut parts,
+    } = evidence;
+
     if is_member && event.classes.len() < CLASSES_MAX && !event.classes.contains(&class.name) {
         event.classes.push(class.name.clone());
     }
+
     if event.tests.iter().map(String::len).sum::<usize>() >= TESTS_LEN_MAX {
         if event.tests.last().is_some_and(|last| last != MORE_TESTS) {
             event.tests.push(MORE_TESTS.to_owned());
         }
         return;
     }
+
     if parts.len() > PARTS_MAX {
         let omitted = parts.len() - PARTS_MAX + 1;
         parts.splice(..omitted, [format!("{omitted} tests")]);
     }
+
     let why = match failed {
         _ if is_listed => "its host reservation or lookup lists the class".to_owned(),
         Some(test) => {
@@ -327,6 +379,7 @@ fn trace_class(
         None if parts.is_empty() => "all keys match".to_owned(),
         None => parts.join("; ").chars().take(TEST_CHARS_MAX).collect(),
     };
+
     event.tests.push(format!(
         "{}: {}, {why}",
         class.name,

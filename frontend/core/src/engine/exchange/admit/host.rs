@@ -28,8 +28,11 @@ pub(crate) fn find(
     if hosts.is_empty() {
         return Ok(None);
     }
+
     let found = try_fields(link, sender, |fields, link_layers, is_by_value| {
         let host = hosts.find(fields, link_layers, iaids.clone())?;
+        // The attempt with the line's value counts only for a host that is keyed by such a value.
+        // Any other host is left to the attempt with the client's own DUID.
         (!is_by_value || has_pseudo_duid(&host.key)).then_some(host)
     });
     Ok(found.cloned())
@@ -54,6 +57,7 @@ pub(crate) fn keys_of(
                 (keys.len() > HOST_KEYS_MAX).then_some(())
             })
     });
+
     if link.lookup.is_some()
         && let Some(answer) = sender
             .message
@@ -63,6 +67,7 @@ pub(crate) fn keys_of(
         keys.push(answer.key);
         keys.extend(answer.alias);
     }
+
     keys
 }
 
@@ -80,10 +85,13 @@ fn try_fields<T>(
         packet,
     } = sender;
     let duid = message.client_id?;
+
     let levels = relay.map(RelayChain::levels).unwrap_or_default();
     let innermost = |key: for<'l> fn(&RelayLevel<'l>) -> Option<&'l [u8]>| {
         levels.iter().rev().find_map(key).unwrap_or_default()
     };
+
+    // The fields are in the order of `KeyField`.
     let mut key = [
         link.name.as_bytes(),
         // An empty value must not hide an outer relay's value. A Remote-Id starts with an enterprise number.
@@ -95,6 +103,7 @@ fn try_fields<T>(
         &[],
         &[],
     ];
+
     if let Some(setting) = &link.identify_by {
         if let Some(line) = line::of_sender(setting, sender) {
             let pseudo_duid = line.pseudo_duid();
@@ -104,12 +113,15 @@ fn try_fields<T>(
                 return Some(found);
             }
         }
+
         // A client cannot claim a line by its DUID.
         if duid.starts_with(&PSEUDO_DUID_TYPE) {
             key[KeyField::Duid as usize] = &[];
         }
     }
-    // A DUID may hold the address of another interface, or of the machine from which this one was cloned.
+
+    // If the relay reports the link-layer address, no other source counts. A DUID may hold the
+    // address of another interface, or of the machine from which this one was cloned.
     if let Some(from_relay @ [high, low, _, ..]) = relay.and_then(RelayChain::client_link_layer) {
         return visit(
             key,
@@ -117,6 +129,7 @@ fn try_fields<T>(
             false,
         );
     }
+
     let from_address = link_layer_in_address(
         relay
             .map_or(packet.source, RelayChain::client_address)
@@ -163,28 +176,29 @@ pub(crate) struct ClientInterface(pub(crate) u64);
 impl ClientInterface {
     pub(crate) const UNKNOWN: Self = Self(0);
 
-    pub(crate) fn of(Sender { relay, packet, .. }: Sender<'_, '_>) -> Self {
-        let (reported, address) = match relay {
-            Some(relay) => (
-                relay.client_link_layer().and_then(Self::from_link_layer),
-                relay.client_address(),
-            ),
-            None => (packet.link_layer.map(Self::from_mac), packet.source),
+    pub(crate) fn of(sender: Sender<'_, '_>) -> Self {
+        let reported = match sender.relay {
+            Some(relay) => relay.client_link_layer().and_then(Self::from_link_layer),
+            None => sender.packet.link_layer.map(Self::from_mac),
         };
-        reported.unwrap_or_else(|| {
-            Self(
-                address
-                    .octets()
-                    .last_chunk()
-                    .map_or(0, |last| u64::from_be_bytes(*last)),
-            )
-        })
+        if let Some(reported) = reported {
+            return reported;
+        }
+
+        let address = sender.peer_address().octets();
+        Self(
+            address
+                .last_chunk()
+                .map_or(0, |last| u64::from_be_bytes(*last)),
+        )
     }
 
+    /// Converts a two-byte hardware type followed by a MAC address. `None` for any other length.
     pub(crate) fn from_link_layer(typed: &[u8]) -> Option<Self> {
         typed.get(2..)?.try_into().ok().map(Self::from_mac)
     }
 
+    /// The modified EUI-64: `ff:fe` in the middle, and the universal/local bit inverted.
     fn from_mac([a, b, c, d, e, f]: [u8; 6]) -> Self {
         Self(u64::from_be_bytes([a ^ 2, b, c, 0xff, 0xfe, d, e, f]))
     }
@@ -219,6 +233,7 @@ fn link_layer(kind: [u8; 2], address: &[u8]) -> LinkLayer {
     kind.iter().chain(address).copied().collect()
 }
 
+/// The link-layer address in a DUID-LLT (type 1) or DUID-LL (type 3).
 fn link_layer_in_duid(duid: &[u8]) -> LinkLayer {
     match duid {
         [0, 1, high, low, _, _, _, _, address @ ..] | [0, 3, high, low, address @ ..] => {
@@ -228,6 +243,7 @@ fn link_layer_in_duid(duid: &[u8]) -> LinkLayer {
     }
 }
 
+/// The MAC address from which a link-local address was formed, if it ends in a modified EUI-64.
 fn link_layer_in_address(address: [u8; 16]) -> LinkLayer {
     match address {
         [0xfe, 0x80, .., a, b, c, 0xff, 0xfe, d, e, f] => {

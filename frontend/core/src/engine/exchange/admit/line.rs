@@ -13,14 +13,12 @@ use leasehold_proto::types::{Iaid, Prefix};
 use smallvec::SmallVec;
 
 /// The sender's line, unless its message lacks the identifier.
-pub(crate) fn of_sender(
-    setting: &IdentifyBy,
-    Sender {
+pub(crate) fn of_sender(setting: &IdentifyBy, sender: Sender<'_, '_>) -> Option<Line> {
+    let Sender {
         message,
         relay,
         packet,
-    }: Sender<'_, '_>,
-) -> Option<Line> {
+    } = sender;
     let duid = message.client_id?;
     relay_data::read(relay, (packet.source, packet.source_port), |data| {
         setting.line(data, duid)
@@ -35,10 +33,14 @@ pub(crate) fn find_leases(
     host: Option<&Host>,
     line: &Line,
 ) -> Result<ClientLine, Discard> {
-    let (records, message) = (leases.records(), sender.message);
+    let records = leases.records();
+    let message = sender.message;
+
+    // Until the index is complete, a line that has leases could appear to have none.
     if records.is_indexing_lines() {
         return Err(Discard::NoConfiguration);
     }
+
     let duid = message.client_id.unwrap_or_default();
     let relay = RelayData {
         peer_address: sender.peer_address(),
@@ -48,6 +50,7 @@ pub(crate) fn find_leases(
         duid,
         relay: Some(relay),
     };
+
     let is_listed = |iaid, prefix| {
         message
             .ias
@@ -70,10 +73,12 @@ pub(crate) fn find_leases(
         .map(|ia| (ia.kind, Iaid(ia.iaid)))
         .collect();
     let mut found = records.client_line(link.id, router, line, &ias);
+
     // A router that has been replaced cannot end its successor's leases.
     if !matches!(message.kind, MessageKind::Release | MessageKind::Decline) {
         records.find_predecessors(&mut found, (link.id, duid), &ias, is_listed, is_usable);
     }
+
     Ok(found)
 }
 
@@ -100,11 +105,14 @@ pub(crate) fn match_holder(
     let Some(reservation) = leases.records().reservation(prefix) else {
         return LineMatch::Unrestricted;
     };
+
     let setting = link.line_setting_of(host);
     if setting.is_none() && is_first_use_on_a_line(leases, link, sender, host, reservation) {
         return LineMatch::Unclaimed;
     }
 
+    // A reservation without a holder restricts the line only if it is open and can match a line
+    // behind each relay.
     let matches_several_lines = setting
         .as_ref()
         .is_some_and(|setting| setting.is_per_relay());
@@ -119,19 +127,17 @@ pub(crate) fn match_holder(
         Some(holder) => with_identity(sender, |own| {
             // A prefix without a link follows its subscriber, but not while it waits.
             let is_roaming = host.is_roaming() && reservation.access == Access::Open;
-            holder.includes(
-                if is_roaming {
-                    holder.binding.link
-                } else {
-                    link.id
-                },
-                own,
-                setting,
-            )
+            let link = if is_roaming {
+                holder.binding.link
+            } else {
+                link.id
+            };
+            holder.includes(link, own, setting)
         }),
         None if leases.fixed().needs_claim(leases.session(), host) => return LineMatch::Unclaimed,
         None => return LineMatch::Unrestricted,
     };
+
     if is_same == Some(true) {
         LineMatch::Same
     } else {
@@ -140,7 +146,7 @@ pub(crate) fn match_holder(
 }
 
 /// Whether the store must choose among the routers that share a host's DUID, because two frontends could each choose
-/// another. Without the store, the reservation is used all the same.
+/// a different one. A frontend that is disconnected from the store uses the reservation without waiting.
 fn is_first_use_on_a_line(
     leases: &Leases,
     link: &Link,
@@ -203,6 +209,7 @@ pub(crate) fn is_ambiguous(
     let Some(setting) = setting.filter(|setting| setting.is_per_relay()) else {
         return false;
     };
+
     let is_behind_other_relay = |prefix: &Prefix| {
         is_leased_elsewhere(leases, link, sender, Some(host), *prefix)
             && has_value_of_holder(leases, setting, sender, *prefix) == Some(true)
@@ -210,6 +217,7 @@ pub(crate) fn is_ambiguous(
     host.fixed.iter().any(is_behind_other_relay) || of_host.is_none() && has_ambiguous_pool_lease
 }
 
+/// Whether the sender's line has the same identifier as that of a reservation's holder, whatever their relays.
 fn has_value_of_holder(
     leases: &Leases,
     setting: &IdentifyBy,

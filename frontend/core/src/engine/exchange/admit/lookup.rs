@@ -79,9 +79,12 @@ impl Queries {
         let duid = message.client_id.ok_or(Discard::LookupRefused)?;
         let keys = AnswerKeys::new(client.link, duid, client.sender.peer_address(), client.line)
             .ok_or(Discard::LookupRefused)?;
+
         let hosts = leases.fixed().hosts();
         let host = hosts.and_then(|hosts| hosts.answer(&keys)).cloned();
-        // These need no permission. The policy's class may be required to use the link at all.
+
+        // These messages need no permission from the lookup. A client without an answer still gets
+        // the `unknown` or fallback classes, because the link may require one of them.
         if matches!(
             message.kind,
             MessageKind::Release | MessageKind::Decline | MessageKind::Confirm
@@ -94,6 +97,7 @@ impl Queries {
             let classes = if host.is_some() { &[][..] } else { classes };
             return Ok(Admission::Serve(host, classes));
         }
+
         // A line's new router is looked up too, and so is a router on a new port. If that fails, the answer applies.
         let answer = host.as_ref().and_then(|host| host.answer());
         let is_other_router = answer.is_some_and(|answer| answer.duid != duid);
@@ -101,13 +105,15 @@ impl Queries {
         if let Some(answer) = answer
             && !is_other_router
         {
-            // A router that has been unplugged starts with one of these.
+            // A router that has been unplugged starts with one of these messages.
             let may_have_moved = matches!(message.kind, MessageKind::Solicit | MessageKind::Rebind);
-            // Only a lookup removes the outdated one. The router would otherwise alternate between them.
+            // Only a new lookup removes the outdated one of two answers. The router would otherwise
+            // alternate between them.
             let has_two_answers = hosts.is_some_and(|hosts| hosts.has_two_answers(&keys));
             if !may_have_moved && !has_two_answers {
                 return Ok(Admission::Serve(host, &[]));
             }
+
             let Sender { relay, packet, .. } = client.sender;
             port = relay_data::read(relay, (packet.source, packet.source_port), |data| {
                 port_of(data.relay_chain)
@@ -117,6 +123,7 @@ impl Queries {
                 return Ok(Admission::Serve(host, &[]));
             }
         }
+
         let tag = v1::QueryTag {
             client: leases.records().client_hash(
                 client.link.id,
@@ -124,6 +131,8 @@ impl Queries {
             ),
             message: client.key,
         };
+
+        // A resumed message cannot start another query, so it accepts an older result.
         let lifetime = if client.is_new {
             RESULT_LIFETIME
         } else {
@@ -137,10 +146,12 @@ impl Queries {
             }
             result => result,
         };
+
         let session = leases.session();
         if result.is_none() && client.is_new && session.is_connected() {
             return Ok(Admission::Ask(tag));
         }
+
         let (outcome, reason) = match result {
             Some((_, result)) => (result.outcome(), result.reason.as_str()),
             None if session
@@ -152,6 +163,7 @@ impl Queries {
             None => (LookupOutcome::Unspecified, ""),
         };
         explain(outcome, reason);
+
         let (classes, otherwise) = match outcome {
             LookupOutcome::Refused if host.is_none() || is_other_router => {
                 return Err(Discard::LookupRefused);
@@ -162,7 +174,7 @@ impl Queries {
             // A slow lookup has not failed, and may yet refuse this router.
             LookupOutcome::Unspecified if is_other_router => return Err(Discard::LookupPending),
             _ if host.is_some() => return Ok(Admission::Serve(host, &[])),
-            // The fallback would withdraw it, whereas a client that gets no response keeps it.
+            // The fallback would withdraw the lease, whereas a client that gets no response keeps it.
             LookupOutcome::Failed if renews_lease_without_host(leases, client.sender) => {
                 return Err(Discard::LookupFailed);
             }
@@ -171,6 +183,7 @@ impl Queries {
             }
             _ => return Err(Discard::LookupPending),
         };
+
         if classes.is_empty() {
             Err(otherwise)
         } else {
@@ -187,14 +200,17 @@ impl Queries {
         query: impl FnOnce() -> v1::HostQuery,
     ) -> bool {
         if self.counted_until <= now {
-            (self.counted_until, self.count) = (now + Duration::from_secs(1), 0);
+            self.counted_until = now + Duration::from_secs(1);
+            self.count = 0;
             self.count_by_link.clear();
         }
+
         let of_link = self.count_by_link.entry(link).or_default();
         let is_limited = self.count >= PER_SECOND_MAX && *of_link >= PER_SECOND_PER_LINK_MIN;
         if is_limited || self.unsent.len() >= BATCH_MAX {
             return false;
         }
+
         *of_link += 1;
         self.count += 1;
         self.unsent.push(v1::TaggedQuery {
@@ -246,6 +262,7 @@ pub(crate) fn query(
         relay,
         packet,
     } = sender;
+
     let mut options = Vec::new();
     for option in message.options {
         let describes_exchange = matches!(
@@ -264,6 +281,7 @@ pub(crate) fn query(
             options.extend([&option.code.to_be_bytes(), &len.to_be_bytes(), option.data].concat());
         }
     }
+
     v1::HostQuery {
         link: link.name.clone(),
         duid: message.client_id.unwrap_or_default().to_vec(),

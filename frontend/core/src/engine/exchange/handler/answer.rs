@@ -9,8 +9,8 @@ use super::{Handler, trace_event};
 use crate::codec::wire::opt;
 use crate::codec::{Discard, MessageKind, TemporaryIa};
 use crate::engine::exchange::admit::classes::{
-    Classes, ClientProfile, Environment, classify, lifetimes_of, name_by_rule, preference_of,
-    value_of,
+    Classes, ClientProfile, Environment, Leased, classify, lifetimes_of, name_by_rule,
+    preference_of, value_of,
 };
 use crate::engine::exchange::allocate::context::Context;
 use crate::engine::exchange::allocate::outcome::{Outcome, Wait};
@@ -58,6 +58,7 @@ impl<'e> Handler<'e> {
             went_unanswered,
             ..
         } = claimed;
+
         let mut outcome = self.reply(claimed, sender, profile, trigger);
         if let Outcome::Wait(wait) = outcome {
             if self.hold_for(wait, claimed, sender, trigger) {
@@ -66,6 +67,7 @@ impl<'e> Handler<'e> {
                     Wait::Decision | Wait::Replay => Disposition::MessageHeld,
                 });
             }
+
             // If the message cannot be held, answer it with what is known now.
             let timed_out = match wait {
                 Wait::Range(_) => Trigger::RangeTimeout { is_decided: true },
@@ -74,11 +76,13 @@ impl<'e> Handler<'e> {
             };
             outcome = self.reply(claimed, sender, profile, timed_out);
         }
+
         let handled = match outcome {
             Outcome::Reply(handled) => handled,
             Outcome::Wait(wait) => return Err(wait.discard_reason()),
             Outcome::Discard(reason) => return Err(reason),
         };
+
         // Count only messages that this frontend could answer; otherwise the partner may have had a good reason for
         // its silence. Refusals do not count, because a refused client retries whether or not it was answered.
         if went_unanswered && !matches!(handled, Disposition::Answered { refuses: true, .. }) {
@@ -109,12 +113,8 @@ impl<'e> Handler<'e> {
                 sender.packet,
             ),
             (Wait::Decision, _) => {
-                let Some(duid) = sender.message.client_id else {
-                    return false;
-                };
-                let client = self.leases.records().client_hash(at.link_id(), duid);
-                let is_held = self.hold(key, WaitReason::Decision(client), sender.packet);
-                if is_held {
+                let is_held = self.hold_for_decision(at, key, sender);
+                if is_held && let Some(duid) = sender.message.client_id {
                     self.trace.update(|event| {
                         trace_event::claims(event, self.leases, at.link_id(), duid)
                     });
@@ -132,16 +132,25 @@ impl<'e> Handler<'e> {
                         },
                     ..
                 },
-            ) => {
-                let Some(duid) = sender.message.client_id else {
-                    return false;
-                };
-                let client = self.leases.records().client_hash(at.link_id(), duid);
-                self.hold(key, WaitReason::Decision(client), sender.packet)
-            }
+            ) => self.hold_for_decision(at, key, sender),
             // It has waited for something else already.
             (Wait::Replay, _) => false,
         }
+    }
+
+    /// Holds a message until its client's claims are decided. Returns whether it is held.
+    fn hold_for_decision(
+        &mut self,
+        at: LinkAndServer<'_>,
+        key: u64,
+        sender: Sender<'_, '_>,
+    ) -> bool {
+        let Some(duid) = sender.message.client_id else {
+            return false;
+        };
+
+        let client = self.leases.records().client_hash(at.link_id(), duid);
+        self.hold(key, WaitReason::Decision(client), sender.packet)
     }
 
     /// Plans the response, and sends it if there is one.
@@ -154,10 +163,9 @@ impl<'e> Handler<'e> {
     ) -> Outcome<Disposition> {
         let Claim { at, attempt, .. } = claimed;
         let Sender {
-            message,
-            relay,
-            packet,
+            message, packet, ..
         } = sender;
+
         let obeys_rfc_8415 = at.topology.network().legacy;
         let temporary = if obeys_rfc_8415 {
             match legacy::temporary_ias(message) {
@@ -167,6 +175,7 @@ impl<'e> Handler<'e> {
         } else {
             SmallVec::new()
         };
+
         let inbound = Inbound {
             sender,
             profile,
@@ -176,15 +185,19 @@ impl<'e> Handler<'e> {
             partner_assigns: claimed.partner_assigns,
         };
         let mut cx = self.context(at, inbound);
+
+        // Do not record leases for a response that could not be sent (SV-113).
         let records_leases = message.kind == MessageKind::Request || message.rapid_commit;
         if records_leases && !encode::has_room(&cx, packet.bytes.len(), self.replies.begin()) {
             return Outcome::Discard(Discard::ReplyTooLong);
         }
+
         let before = self
             .trace
             .event()
             .is_some()
             .then(|| trace_event::before(&cx, self.leases));
+
         let mut effects = ReplyEffects::default();
         let mut plan = match plan_response(&cx, self.leases, &mut effects) {
             Outcome::Reply(plan) => plan,
@@ -197,32 +210,17 @@ impl<'e> Handler<'e> {
             }
             Outcome::Discard(reason) => return Outcome::Discard(reason),
         };
+
         // A client that receives NoPrefixAvail may not ask again for minutes, but it retransmits within seconds.
         if plan.retry_soon && effects.is_grant_pending() {
             return Outcome::Discard(Discard::RangesDry);
         }
+
         let is_partial = plan.retry_soon || effects.has_skipped_pool();
-        if is_partial && !plan.assigns_nothing() {
-            let selection = Selection::new(
-                self.leases,
-                at,
-                cx.duid,
-                relay.map(|_| packet.source.to_bits()),
-            );
-            let selection = &Selection {
-                attempt,
-                ..selection
-            };
-            if self.exchange.deferred_clients.withholds(
-                self.now,
-                self.leases,
-                selection,
-                cx.client_hash,
-                message,
-            ) {
-                return Outcome::Discard(Discard::RangesDry);
-            }
+        if is_partial && !plan.assigns_nothing() && self.withholds_partial(&cx, at, attempt) {
+            return Outcome::Discard(Discard::RangesDry);
         }
+
         // Plan and context are large. They are replaced only for the rare client that another relationship serves.
         if message.kind == MessageKind::Solicit
             && (plan.assigns_nothing() || may_change_server(&cx, self.leases, &plan))
@@ -242,6 +240,7 @@ impl<'e> Handler<'e> {
                 Outcome::Discard(reason) => return Outcome::Discard(reason),
             }
         }
+
         if plan
             .ias
             .iter()
@@ -250,8 +249,31 @@ impl<'e> Handler<'e> {
         {
             self.leases.record_refusal(cx.ia_ref(ia));
         }
+
         self.send_reply(claimed, profile, &mut cx, &mut plan, &effects, before)
             .into()
+    }
+
+    /// Whether to withhold a partial response, so that the partner can try to serve the whole message.
+    fn withholds_partial(
+        &mut self,
+        cx: &Context<'_, '_>,
+        at: LinkAndServer<'_>,
+        attempt: Attempt,
+    ) -> bool {
+        let relay = cx.relay.map(|_| cx.packet.source.to_bits());
+        let selection = Selection {
+            attempt,
+            ..Selection::new(self.leases, at, cx.duid, relay)
+        };
+
+        self.exchange.deferred_clients.withholds(
+            self.now,
+            self.leases,
+            &selection,
+            cx.client_hash,
+            cx.message,
+        )
     }
 
     /// Chooses the name and the options, and encodes the reply. Queues it if it must wait for a commit.
@@ -270,6 +292,7 @@ impl<'e> Handler<'e> {
             relay,
             packet,
         } = sender;
+
         let late_classes = at
             .topology
             .classes
@@ -278,30 +301,21 @@ impl<'e> Handler<'e> {
         let classes = late_classes.as_ref().unwrap_or(&profile.classes);
         cx.preference =
             preference_of(at.topology.network(), classes).unwrap_or(cx.relationship.preference);
+
         if names::is_applicable(cx) {
-            let (network, interfaces) = (at.topology.network(), self.local.interfaces());
-            let environment = Environment {
-                network,
-                interfaces,
-                link: cx.link,
-                host: cx.host,
-                listed: &[],
-                leased: None,
-            };
-            cx.name = names::choose(
-                cx,
-                plan,
-                name_by_rule(sender, &environment, classes).as_deref(),
-            )
-            .map(Box::new);
+            let environment = self.environment(cx, None);
+            let by_rule = name_by_rule(sender, &environment, classes);
+            cx.name = names::choose(cx, plan, by_rule.as_deref()).map(Box::new);
             names::record_name(cx, self.leases, plan);
         }
+
         let pools = || pools_with_leases(cx, self.leases, plan);
         let host_options = cx
             .host
             .map(|host| &host.settings().options)
             .filter(|own| !own.is_empty());
         let host_options = host_options.map(|own| OptionSet::new(own, at.topology.network()));
+
         let computed;
         let mut options = at
             .topology
@@ -311,18 +325,29 @@ impl<'e> Handler<'e> {
             computed = self.compute_options(cx, plan, classes, &options);
             options = computed.iter().collect();
         }
+
         self.record_response(cx, plan);
         let out = self.replies.begin();
         let written = encode::write_truncated(plan, cx, &options, out);
         let omitted = written.map_err(|_| Discard::ReplyTooLong)?;
         self.counters.options_omitted += omitted.len() as u64;
         if let Some(before) = before {
-            let written = (out.as_slice(), omitted.as_slice());
             self.trace.update(|event| {
-                trace_event::answer(event, &before, plan, cx, self.leases, written)
+                trace_event::answer(
+                    event,
+                    &before,
+                    plan,
+                    cx,
+                    self.leases,
+                    out.as_slice(),
+                    omitted.as_slice(),
+                )
             });
         }
+
         let to = encode::reply_to(packet, relay);
+
+        // If too many Replies are pending already, this one is sent without waiting.
         if let Some(wait) = effects.commit_wait() {
             let mut meta = ReplyMeta::new(self.now, to, wait, plan, cx.duid, cause);
             meta.traced = self.trace.mark();
@@ -334,12 +359,14 @@ impl<'e> Handler<'e> {
             self.counters.commit_waits_skipped += 1;
         }
         self.replies.commit(to);
+
         let refuses = match message.kind {
             // A client that is offered less than it wants keeps soliciting.
             MessageKind::Solicit => !plan.ias.iter().all(IaAnswer::has_live),
             MessageKind::Request => plan.assigns_nothing(),
             _ => plan.retry_soon,
         };
+
         Ok(Disposition::Answered {
             message_type: plan.message_type,
             cause,
@@ -356,17 +383,13 @@ impl<'e> Handler<'e> {
         classes: &Classes,
         sets: &[&OptionSet],
     ) -> Vec<OptionSet> {
-        let (network, interfaces) = (cx.topology.network(), self.local.interfaces());
         let pools = pool_names(cx, self.leases, plan);
-        let leased = Some((&classes[..], &pools[..]));
-        let environment = Environment {
-            network,
-            interfaces,
-            link: cx.link,
-            host: cx.host,
-            listed: &[],
-            leased,
+        let leased = Leased {
+            classes: &classes[..],
+            pools: &pools[..],
         };
+        let environment = self.environment(cx, Some(leased));
+
         let evaluate = |expression: &_| value_of(expression, cx.sender(), &environment, classes);
         cx.topology
             .options
@@ -387,20 +410,13 @@ impl<'e> Handler<'e> {
         sender: Sender<'_, '_>,
         profile: &ClientProfile,
     ) -> Classes {
-        let network = cx.topology.network();
         let pools = pool_names(cx, self.leases, plan);
-        let (interfaces, leased) = (
-            self.local.interfaces(),
-            Some((&profile.classes[..], &pools[..])),
-        );
-        let environment = Environment {
-            network,
-            interfaces,
-            link: cx.link,
-            host: cx.host,
-            listed: &[],
-            leased,
+        let leased = Leased {
+            classes: &profile.classes[..],
+            pools: &pools[..],
         };
+        let environment = self.environment(cx, Some(leased));
+
         classify(
             &cx.topology.classes,
             sender,
@@ -408,6 +424,21 @@ impl<'e> Handler<'e> {
             self.trace.event(),
         )
         .unwrap_or_else(|_| profile.classes.clone())
+    }
+
+    /// The inputs for evaluating expressions once a response is planned.
+    fn environment<'a>(&self, cx: &Context<'a, '_>, leased: Option<Leased<'a>>) -> Environment<'a>
+    where
+        'e: 'a,
+    {
+        Environment {
+            network: cx.topology.network(),
+            interfaces: self.local.interfaces(),
+            link: cx.link,
+            host: cx.host,
+            listed: &[],
+            leased,
+        }
     }
 
     /// Tries this frontend's other relationships on the link when the first has too few leases. Returns the plan that
@@ -426,10 +457,12 @@ impl<'e> Handler<'e> {
     where
         'e: 'a,
     {
-        let (mut best, mut may_have_soon) = (None, false);
+        let mut best = None;
+        let mut may_have_soon = false;
         for server in other_servers(at.topology, at.link, at.server) {
             let other = LinkAndServer { server, ..at };
             let cx = self.context(other, inbound);
+
             match plan_response(&cx, self.leases, effects) {
                 Outcome::Reply(plan) if served_ias(&plan) > most => {
                     let name = &other.relationship().name;
@@ -441,6 +474,7 @@ impl<'e> Handler<'e> {
                     });
                     self.trace
                         .update(|event| trace_event::server(event, other.relationship()));
+
                     most = served_ias(&plan);
                     if !may_change_server(&cx, self.leases, &plan) {
                         return Outcome::Reply(Some((plan, cx)));
@@ -452,6 +486,7 @@ impl<'e> Handler<'e> {
                 Outcome::Reply(_) | Outcome::Wait(_) | Outcome::Discard(_) => {}
             }
         }
+
         if may_have_soon && most == 0 {
             Outcome::Discard(Discard::RangesDry)
         } else {
@@ -477,6 +512,7 @@ impl<'e> Handler<'e> {
             attempt,
             partner_assigns,
         } = inbound;
+
         let duid = message.client_id.unwrap_or_default();
         let link = at.topology.link(at.link);
         Context {
@@ -534,6 +570,7 @@ fn may_be_served_elsewhere(at: LinkAndServer<'_>, inbound: Inbound<'_, '_>) -> b
         profile,
         ..
     } = inbound;
+
     let topology = at.topology;
     let servers = (0..topology.relationships_on(at.link))
         .filter_map(|n| topology.relationship_on(at.link, n));
@@ -550,6 +587,7 @@ fn may_be_served_elsewhere(at: LinkAndServer<'_>, inbound: Inbound<'_, '_>) -> b
             .iter()
             .any(|ia| !open.in_order(ia.kind, None, None).is_empty())
     };
+
     servers
         .filter(|server| !topology.is_own(*server))
         .any(has_pools)

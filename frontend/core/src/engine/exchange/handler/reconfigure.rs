@@ -65,12 +65,14 @@ impl Handler<'_> {
             return;
         }
         reconfigures.next_step = self.now + STEP_INTERVAL;
+
         if !self.leases.session().sends_reconfigures() {
             return;
         }
         let Some(topology) = self.local.topology() else {
             return;
         };
+
         self.recheck_deferred(topology);
         self.advance_job(topology);
         self.send_due(topology);
@@ -81,10 +83,14 @@ impl Handler<'_> {
         let Some(mut job) = self.exchange.reconfigures.jobs.pop_front() else {
             return;
         };
+
+        // Record indexes are valid only within one session, so a new session restarts the scan.
         let epoch = self.leases.session().epoch();
         if job.epoch != epoch {
-            (job.at, job.epoch) = (0, epoch);
+            job.at = 0;
+            job.epoch = epoch;
         }
+
         let end = self.leases.table().records_end();
         let until = job.at.saturating_add(RECORDS_PER_STEP).min(end);
         let mut found = 0;
@@ -107,6 +113,7 @@ impl Handler<'_> {
             }
             job.at += 1;
         }
+
         if job.at < end {
             self.exchange.reconfigures.jobs.push_front(job);
         }
@@ -130,9 +137,12 @@ impl Handler<'_> {
         if !is_covered {
             return None;
         }
-        let (location, duid) = (location_of(topology, &acceptor)?, binding.duid.as_bytes());
+
+        let location = location_of(topology, &acceptor)?;
+        let duid = binding.duid.as_bytes();
         let relationship = location.relationship().id;
         let key = key_of_client(self.exchange.message_hash, relationship, binding.link, duid);
+
         let target = Target {
             duid: binding.duid.clone(),
             prefix: acceptor.prefix,
@@ -170,17 +180,8 @@ impl Handler<'_> {
             .deferred
             .pop_front_if(|(due, ..)| *due <= now)
         {
-            let is_responsible =
-                self.leases
-                    .table()
-                    .acceptor(target.prefix)
-                    .is_some_and(|acceptor| {
-                        // A client that has since extended its lease has the current options, whichever message was
-                        // requested.
-                        acceptor.contact <= target.contact
-                            && location_of(topology, &acceptor)
-                                .is_some_and(|at| self.should_contact(at, &acceptor))
-                    });
+            let is_responsible = self.is_responsible_now(topology, &target);
+
             let clients = &mut self.exchange.reconfigures.clients;
             if is_responsible
                 && clients.has_room()
@@ -191,11 +192,23 @@ impl Handler<'_> {
         }
     }
 
+    /// Whether this frontend should contact a client that it had deferred to the partner.
+    fn is_responsible_now(&self, topology: &Topology, target: &Target) -> bool {
+        let Some(acceptor) = self.leases.table().acceptor(target.prefix) else {
+            return false;
+        };
+
+        // A client that has since extended its lease has the current options, whichever message was requested.
+        acceptor.contact <= target.contact
+            && location_of(topology, &acceptor).is_some_and(|at| self.should_contact(at, &acceptor))
+    }
+
     fn send_due(&mut self, topology: &Topology) {
         for _ in 0..SENDS_PER_STEP {
             let Some((key, target)) = self.exchange.reconfigures.clients.take_due(self.now) else {
                 return;
             };
+
             match self.send_to(topology, &target) {
                 SendOutcome::Sent => {
                     self.counters.reconfigures_sent += 1;
@@ -225,6 +238,7 @@ impl Handler<'_> {
         let Some(location) = location_of(topology, &acceptor) else {
             return SendOutcome::Cancelled;
         };
+
         // The client's response may have reached only the partner, in which case the record shows an extension.
         if target.message == ReconfigureMessage::Renew && acceptor.contact > target.contact {
             return SendOutcome::Answered;
@@ -232,6 +246,7 @@ impl Handler<'_> {
         if target.is_exhausted() {
             return SendOutcome::Unanswered;
         }
+
         let has_commit_wait = |pool| {
             topology
                 .pool(pool)
@@ -240,6 +255,7 @@ impl Handler<'_> {
         if target.is_new() && acceptor.is_unreported && has_commit_wait(acceptor.pool) {
             return SendOutcome::TooEarly;
         }
+
         let interface = self.local.interface_of(location.link);
         let Some(relay) = acceptor.extra.relay() else {
             return SendOutcome::Cancelled;
@@ -247,17 +263,20 @@ impl Handler<'_> {
         let Some(to) = destination(relay, interface) else {
             return SendOutcome::Cancelled;
         };
+
         let server_duid = location.relationship().server_duid.as_bytes();
         let reconfigures = &mut self.exchange.reconfigures;
         let Some(keys) = &reconfigures.keys else {
             return SendOutcome::Cancelled;
         };
+
         let key = keys.of_client(server_duid, target.duid.as_bytes());
         let is_written =
             write_reconfigure(target, server_duid, &key, &mut reconfigures.scratch).is_ok();
         if !is_written || !wrap(relay, &reconfigures.scratch, self.replies.begin()) {
             return SendOutcome::Cancelled;
         }
+
         self.replies.commit(to);
         SendOutcome::Sent
     }
@@ -272,6 +291,7 @@ fn location_of<'t>(topology: &'t Topology, acceptor: &Acceptor<'_>) -> Option<Li
             .filter(|at| topology.is_own(*at))?,
         pool => topology.own_server_of_pool(pool)?,
     };
+
     topology.link(link).reconfigure.then_some(LinkAndServer {
         topology,
         link,
@@ -287,9 +307,11 @@ fn destination(relay: RelayData<'_>, interface: Option<u32>) -> Option<ReplyTo> 
         // An old record, made before relays' addresses were stored.
         None => return None,
     };
+
     if address.is_unicast_link_local() && interface.is_none() {
         return None;
     }
+
     // Use the routing table for a relay that is not on a local link.
     let is_neighbour = address.is_unicast_link_local() || relay.relay_chain.is_empty();
     let interface_index = if is_neighbour {
@@ -297,6 +319,7 @@ fn destination(relay: RelayData<'_>, interface: Option<u32>) -> Option<ReplyTo> 
     } else {
         0
     };
+
     Some(ReplyTo {
         address,
         port,
@@ -312,6 +335,7 @@ fn wrap(relay: RelayData<'_>, message: &[u8], out: &mut Vec<u8>) -> bool {
         out.extend_from_slice(message);
         return true;
     }
+
     let Ok(chain) = RelayChain::decode_stored(relay.relay_chain) else {
         return false;
     };

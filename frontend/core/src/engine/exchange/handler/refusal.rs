@@ -46,7 +46,7 @@ impl<'e> Handler<'e> {
         outcome: Result<Disposition, Discard>,
     ) {
         match outcome {
-            // The client has had an offer. If its Request fails, the frontend that handles it says why.
+            // This client has had an offer. If its Request fails, the frontend that handles it records why.
             Ok(Disposition::MessageHeld) | Err(Discard::NotOurs | Discard::OtherServer)
                 if sender.message.kind == MessageKind::Request && trigger == Trigger::Arrived =>
             {
@@ -86,16 +86,15 @@ impl<'e> Handler<'e> {
         let reason = self.reason_for(discard, origin);
         let refusal = &mut self.exchange.unserved.current;
 
-        // Otherwise the step that refused the message has noted the details.
-        if refusal.reason == Reason::Unspecified
-            || !matches!(
-                discard,
-                Discard::ClientNotAllowed
-                    | Discard::LookupRefused
-                    | Discard::LookupFailed
-                    | Discard::LookupPending
-            )
-        {
+        // For these discards, the step that refused the message may have noted the details already.
+        let may_have_details = matches!(
+            discard,
+            Discard::ClientNotAllowed
+                | Discard::LookupRefused
+                | Discard::LookupFailed
+                | Discard::LookupPending
+        );
+        if refusal.reason == Reason::Unspecified || !may_have_details {
             refusal.set(reason, "", "");
         }
         if matches!(refusal.reason, Reason::InvalidMessage | Reason::Discarded) {
@@ -177,9 +176,12 @@ impl<'e> Handler<'e> {
             if partly_served && matches!(reason, Reason::NoPool | Reason::LeaseNotRenewed) {
                 continue;
             }
+
+            // Report the first reason, but prefer any other to a missing pool.
             if matches!(first, None | Some(Reason::NoPool)) {
                 first = Some(reason);
             }
+
             lacks_address |= ia.kind == IaKind::Na;
             lacks_prefix |= ia.kind == IaKind::Pd;
         }
@@ -201,6 +203,7 @@ impl<'e> Handler<'e> {
         {
             refusal.subject.push_str(&host.name);
         }
+
         self.exchange
             .unserved
             .record(self.now, origin, Some(cx.link));
@@ -266,16 +269,10 @@ fn asks_for_leases(message: &ClientMessage<'_>) -> bool {
     )
 }
 
-fn origin_of<'a, 'm>(
-    Sender {
-        message,
-        relay,
-        packet,
-    }: Sender<'a, 'm>,
-) -> Origin<'a, 'm> {
+fn origin_of<'a, 'm>(sender: Sender<'a, 'm>) -> Origin<'a, 'm> {
     Origin {
-        message: Some(message),
-        relay,
-        packet,
+        message: Some(sender.message),
+        relay: sender.relay,
+        packet: sender.packet,
     }
 }

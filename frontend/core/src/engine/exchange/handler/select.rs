@@ -10,7 +10,7 @@ use crate::engine::exchange::locate::Location;
 use crate::engine::exchange::message::Sender;
 use crate::engine::exchange::responder::attempt::{Attempt, message_key};
 use crate::engine::exchange::responder::hold_queue::{HoldOutcome, WaitReason};
-use crate::engine::exchange::responder::offers::offered_by;
+use crate::engine::exchange::responder::offers::{Incoming, offered_by};
 use crate::engine::exchange::responder::rule::{Deferral, Hold, Rule, Verdict, partner_assigns};
 use crate::engine::exchange::responder::selection::{
     Claim, ClientIdentity, Decision, Selection, choose_server, decide,
@@ -24,17 +24,20 @@ impl Handler<'_> {
     pub(super) fn select<'t>(
         &mut self,
         Location { topology, link }: Location<'t>,
-        sender @ Sender {
-            message,
-            relay,
-            packet,
-        }: Sender<'_, '_>,
+        sender: Sender<'_, '_>,
         identity: &ClientIdentity<'_>,
         profile: &ClientProfile,
         trigger: Trigger<'_>,
     ) -> Result<Option<Claim<'t>>, Discard> {
-        let (now, is_new) = (self.now, trigger == Trigger::Arrived);
+        let Sender {
+            message,
+            relay,
+            packet,
+        } = sender;
+        let now = self.now;
+        let is_new = trigger == Trigger::Arrived;
         let key = message_key(identity.hash, message);
+
         let is_deferred = matches!(trigger, Trigger::Deferred { .. });
         if !is_new
             && self
@@ -44,6 +47,7 @@ impl Handler<'_> {
         {
             return Err(Discard::NotOurs);
         }
+
         let attempt = self
             .exchange
             .unanswered
@@ -55,8 +59,8 @@ impl Handler<'_> {
         let shared_host = host.filter(|host| may_have_several_clients(topology.link(link), host));
         let client = shared_host.map_or(identity.bytes(), |host| host.key.as_bytes());
 
-        // For them, and for a client that may have waited for its lookup, Elapsed Time alone does not make another
-        // relationship answer.
+        // For the clients of such a host, and for a client that may have waited for its lookup, Elapsed Time
+        // alone does not make another relationship answer.
         let stays_with_server = shared_host.is_some() || host.and_then(Host::answer).is_some();
         let delay = if stays_with_server && !attempt.was_seen_before() {
             Attempt::default()
@@ -85,7 +89,8 @@ impl Handler<'_> {
         let mut selection =
             Selection::new(leases, at, client, relay.map(|_| packet.source.to_bits()));
         selection.attempt = attempt;
-        // The owner of a requested range would otherwise decide too, before it has seen its partner's choice.
+        // For a shared host, the range's owner is ignored at first. It would otherwise decide too, before it
+        // has seen its partner's choice.
         if shared_host.is_none() || attempt.is_retransmission(at.relationship()) {
             selection.offered = offered_by(leases, at, selection.partner, message, line);
         }
@@ -98,9 +103,11 @@ impl Handler<'_> {
             went_unanswered: false,
             partner_assigns: partner_assigns(leases, &selection, message.kind),
         };
+
         let (held, expired) = match trigger {
             Trigger::Arrived | Trigger::Admitted => {
-                let (hash, relationship) = (self.exchange.message_hash, at.relationship().id);
+                let hash = self.exchange.message_hash;
+                let relationship = at.relationship().id;
                 let was_awaited = self.exchange.reconfigures.on_message(
                     hash,
                     relationship,
@@ -125,15 +132,16 @@ impl Handler<'_> {
 
         selection.is_line_ambiguous =
             line::is_ambiguous(leases, topology.link(link), sender, host, line);
-        selection.offered_while_interrupted =
-            self.exchange.partner_offers.is_offered_while_interrupted(
-                now,
-                leases,
-                at,
-                (message, identity.hash, is_new),
-                line,
-                &selection,
-            );
+        let incoming = Incoming {
+            message,
+            client: identity.hash,
+            is_new,
+        };
+        selection.offered_while_interrupted = self
+            .exchange
+            .partner_offers
+            .is_offered_while_interrupted(now, leases, at, incoming, line, &selection);
+
         let rule = Rule {
             now,
             leases,
@@ -158,6 +166,7 @@ impl Handler<'_> {
                 self.trace
                     .note(|| format!("bucket {}: the partner is preferred and is up", bucket()));
             }
+
             // Neither a further copy nor a status change prolongs a hold.
             let is_running = match self.exchange.hold_queue.find(key) {
                 Some((_, WaitReason::Partner(earlier))) if earlier.hold == hold => true,
@@ -170,6 +179,7 @@ impl Handler<'_> {
                 Some(_) => hold == Hold::Standby,
                 None => held.is_some_and(|held| held.hold == hold),
             };
+
             let partner = selection.partner.cloned();
             let deferral = Deferral {
                 hold,
@@ -181,10 +191,13 @@ impl Handler<'_> {
                 return Ok(None);
             }
         }
+
+        // If there was no room to hold the message, it is answered now, unless it is the partner's.
         claim.cause = Some(cause.ok_or(Discard::NotOurs)?);
         if self.hold_for_lookup(&claim, message, packet) {
             return Ok(None);
         }
+
         // This answer also covers any earlier copy.
         self.exchange.hold_queue.remove(key);
         Ok(Some(claim))
@@ -204,21 +217,26 @@ impl Handler<'_> {
             MessageKind::InformationRequest => at.topology.options.has_pool_options(),
             _ => true,
         };
-        let (Some(duid), link) = (message.client_id, at.link_id()) else {
+        let Some(duid) = message.client_id else {
             return false;
         };
+
         if !needs_leases || self.leases.session().is_loaded() {
             return false;
         }
+
+        let link = at.link_id();
         if !self.leases.lookup_pending_or_request(link, duid) {
             return false;
         }
+
         if matches!(
             self.exchange.hold_queue.find(*key),
             Some((_, WaitReason::Lookup(_)))
         ) {
             return true;
         }
+
         let client = self.leases.records().client_hash(link, duid);
         self.hold(*key, WaitReason::Lookup(client), packet)
     }
@@ -227,6 +245,7 @@ impl Handler<'_> {
     pub(super) fn hold(&mut self, key: u64, waiting: WaitReason, packet: &Packet<'_>) -> bool {
         self.trace
             .update(|event| trace_event::wait_reason(event, &waiting));
+
         match self
             .exchange
             .hold_queue

@@ -27,12 +27,17 @@ impl Handler<'_> {
         {
             return Ok(false);
         }
-        let (message, is_new) = (sender.message, trigger == Trigger::Arrived);
+
+        let message = sender.message;
+        let is_new = trigger == Trigger::Arrived;
         let key = message_key(identity.hash, message);
+
+        // `None` if the message can be handled now. Otherwise, whether a notification will follow
+        // that resumes it.
         let mut will_follow = None;
         if let Some(requests) = self.leases.fixed().requests_while_loading() {
             let keys = host::keys_of(self.leases, link, sender, identity.line);
-            // A key's first byte and lengths delimit it.
+            // The keys need no separators, because each is delimited by its first byte and its lengths.
             let bytes: Vec<u8> = keys
                 .iter()
                 .flat_map(|key| key.as_bytes())
@@ -46,19 +51,20 @@ impl Handler<'_> {
                 will_follow = Some(is_new && self.leases.request_hosts(tag, keys));
             }
         }
+
         if will_follow.is_none() && self.leases.is_handing_over() {
             let duid = message.client_id.unwrap_or_default();
             let listed = message.ias.iter().flat_map(listed_prefixes);
-            will_follow =
-                match self
-                    .leases
-                    .admit_during_handover(duid, listed, is_new.then_some(key))
-                {
-                    HandoverState::Ready => None,
-                    HandoverState::Soon => Some(true),
-                    HandoverState::Later => Some(false),
-                };
+            let state = self
+                .leases
+                .admit_during_handover(duid, listed, is_new.then_some(key));
+            will_follow = match state {
+                HandoverState::Ready => None,
+                HandoverState::Soon => Some(true),
+                HandoverState::Later => Some(false),
+            };
         }
+
         match will_follow {
             None => Ok(false),
             Some(true) if self.hold(key, WaitReason::Store, sender.packet) => Ok(true),

@@ -4,7 +4,9 @@
 use super::trigger::{Disposition, Trigger};
 use super::{Handler, trace_event};
 use crate::codec::wire::msg;
-use crate::codec::{Discard, MessageKind, RelayChain, Writer, decode, validate, validate_sender};
+use crate::codec::{
+    ClientMessage, Discard, MessageKind, Writer, decode, validate, validate_sender,
+};
 use crate::engine::exchange::admit::classes::{ClientProfile, Environment, classify, limits_of};
 use crate::engine::exchange::admit::lookup::{self, Admission};
 use crate::engine::exchange::admit::{access, host, line};
@@ -36,6 +38,7 @@ impl<'e> Handler<'e> {
         if self.trace.is_enabled() {
             trace_event::start(self, packet, trace_event::trigger_code(&trigger));
         }
+
         match self.try_process(packet, trigger) {
             Ok(handled) => {
                 match handled {
@@ -71,8 +74,11 @@ impl<'e> Handler<'e> {
         if trigger == Trigger::Arrived {
             self.counters.record_received(&decoded);
         }
-        let (message, relay) = (&decoded.message, decoded.relay.as_ref());
 
+        let message = &decoded.message;
+        let relay = decoded.relay.as_ref();
+
+        // If a direct client's MAC address is unknown, its fixed lease may have recorded it.
         let packet = match (relay, packet.link_layer) {
             (None, None) => &Packet {
                 link_layer: host::recorded_mac(self.leases, message),
@@ -102,6 +108,8 @@ impl<'e> Handler<'e> {
             relay,
             packet,
         } = sender;
+
+        // Until the store has sent the network, only messages that involve no lease are answered.
         let has_only_saved_network =
             self.leases.network().is_none() && self.local.topology().is_some();
         if has_only_saved_network
@@ -116,12 +124,12 @@ impl<'e> Handler<'e> {
         if relay.is_none() && !packet.destination.is_multicast() {
             return self.answer_unicast(sender, trigger);
         }
+
         validate(message)?;
-        validate_sender(
-            message,
-            relay.map_or(packet.source, RelayChain::client_address),
-        )?;
+        validate_sender(message, sender.peer_address())?;
+
         let location = self.locate(sender, trigger)?;
+
         let line = location
             .link()
             .identify_by
@@ -133,25 +141,43 @@ impl<'e> Handler<'e> {
                 .client_hash(location.link().id, client)
         });
         identity.line = line.as_ref();
+
         if trigger == Trigger::Arrived {
             self.exchange
                 .unanswered
                 .record_order(identity.hash, message, self.now);
         }
+
         let Some(profile) = self.admit(location, sender, &identity, trigger)? else {
             return Ok(Disposition::MessageHeld);
         };
+
         let outcome = match self.select(location, sender, &identity, &profile, trigger) {
             Ok(Some(claim)) => self.answer(claim, sender, &profile, trigger),
             Ok(None) => Ok(Disposition::MessageHeld),
             Err(reason) => Err(reason),
         };
-        let key = message_key(identity.hash, message);
+
+        self.record_attempt(identity.hash, message, trigger, outcome);
+        outcome
+    }
+
+    /// Remembers a message that is not answered, so that its retransmission is recognised. `client` is the client's
+    /// keyed hash.
+    fn record_attempt(
+        &mut self,
+        client: u64,
+        message: &ClientMessage<'_>,
+        trigger: Trigger<'_>,
+        outcome: Result<Disposition, Discard>,
+    ) {
+        let key = message_key(client, message);
         match outcome {
             Ok(Disposition::Answered { .. } | Disposition::ReplyPending) => {
                 self.exchange.unanswered.forget(key)
             }
-            // R11: a cluster that replaces a lost one by mistake has new server DUIDs.
+            // R11: a cluster that replaces a lost one by mistake has new server DUIDs, so the clients
+            // of the lost one appear to renew with another server.
             Err(Discard::OtherServer) if message.kind == MessageKind::Renew => {
                 if let Some(prefix) = message.ias.iter().flat_map(listed_prefixes).next() {
                     self.leases.record_unclaimed(self.now, prefix);
@@ -159,13 +185,10 @@ impl<'e> Handler<'e> {
             }
             Err(Discard::OtherServer) => {}
             _ if trigger == Trigger::Arrived => {
-                self.exchange
-                    .unanswered
-                    .record(identity.hash, message, self.now)
+                self.exchange.unanswered.record(client, message, self.now)
             }
             _ => {}
         }
-        outcome
     }
 
     /// Finds the link from which a message came. A relayed message must come from an accepted relay.
@@ -181,6 +204,7 @@ impl<'e> Handler<'e> {
         } = sender;
         let local = self.local;
         let topology = local.topology().ok_or(Discard::NoConfiguration)?;
+
         if relay.is_some() {
             relays::check(topology.network(), local.interfaces(), self.leases, packet)
                 .map_err(|_| Discard::RelayNotAllowed)?;
@@ -188,6 +212,7 @@ impl<'e> Handler<'e> {
             // the responder.
             self.counters.relayed += u64::from(trigger == Trigger::Arrived);
         }
+
         let no_link = match message.kind {
             MessageKind::Confirm => Discard::UnknownLinkConfirm,
             _ => Discard::NoLink,
@@ -197,6 +222,7 @@ impl<'e> Handler<'e> {
         let location = Location { topology, link };
         self.trace
             .update(|event| trace_event::link(event, location.link(), by));
+
         if trigger == Trigger::Arrived {
             self.exchange
                 .link_traffic
@@ -217,6 +243,7 @@ impl<'e> Handler<'e> {
         if self.hold_while_starting(location.link(), sender, identity, trigger)? {
             return Ok(None);
         }
+
         let topology = location.topology;
         let iaids = sender.message.ias.iter().map(|ia| ia.iaid);
         let host = host::find(self.leases, location.link(), sender, iaids)?;
@@ -229,8 +256,10 @@ impl<'e> Handler<'e> {
             self.trace
                 .update(|event| trace_event::host(event, &host.name));
         }
-        let (network, link, interfaces) =
-            (topology.network(), location.link(), self.local.interfaces());
+
+        let network = topology.network();
+        let link = location.link();
+        let interfaces = self.local.interfaces();
         let environment = Environment {
             network,
             interfaces,
@@ -243,39 +272,45 @@ impl<'e> Handler<'e> {
         let limits = limits_of(network, link, &classes);
         self.trace
             .update(|event| trace_event::classes(event, network, &classes));
-        // The answer may add the class that the link requires.
+
+        // A client that must be looked up is checked later, because the answer may add the class that
+        // the link requires.
         if query.is_none() {
             access::check_client(topology, location.link, &classes, sender.message)
                 .inspect_err(|_| self.note_not_allowed(location, &classes))?;
         }
+
         if trigger == Trigger::Arrived {
             let exchange = &mut *self.exchange;
             access::check_rate(
                 &mut exchange.rates,
                 exchange.message_hash,
                 self.now,
-                (link.id, limits.as_ref().unwrap_or(&link.limits)),
+                link.id,
+                limits.as_ref().unwrap_or(&link.limits),
                 sender,
                 identity.hash,
             )?;
         }
+
         if let Some(tag) = query {
             let describe = || lookup::query(network, link, sender, &classes);
             let is_held = self.exchange.queries.ask(self.now, link.id, tag, describe)
                 && self.hold(tag.message, WaitReason::Answer, sender.packet);
-            return if is_held {
-                Ok(None)
-            } else {
-                let name = link.lookup.as_ref().map_or("", |lookup| &lookup.name);
-                self.exchange.unserved.current.set_lookup(
-                    name,
-                    tag.message,
-                    LookupOutcome::Unspecified,
-                    "",
-                );
-                Err(Discard::LookupPending)
-            };
+            if is_held {
+                return Ok(None);
+            }
+
+            let name = link.lookup.as_ref().map_or("", |lookup| &lookup.name);
+            self.exchange.unserved.current.set_lookup(
+                name,
+                tag.message,
+                LookupOutcome::Unspecified,
+                "",
+            );
+            return Err(Discard::LookupPending);
         }
+
         let line = identity
             .line
             .map(|line| line::find_leases(self.leases, link, sender, host.as_deref(), line))
@@ -303,6 +338,7 @@ impl<'e> Handler<'e> {
         let (Some(lookup), None) = (&link.lookup, &host) else {
             return Ok(Admission::Serve(host, &[]));
         };
+
         if sender
             .message
             .server_id
@@ -310,6 +346,7 @@ impl<'e> Handler<'e> {
         {
             return Ok(Admission::Serve(None, &[]));
         }
+
         let key = message_key(identity.hash, sender.message);
         let client = lookup::Client {
             link,
@@ -341,12 +378,14 @@ impl<'e> Handler<'e> {
         } = sender;
         let topology = self.local.topology().ok_or(Discard::UnicastDestination)?;
         let server_duid = legacy::unicast_server_duid(topology, message)?;
+
         let received_on = self.local.link_of(packet.interface_index);
         let (link, by) =
             locate::choose(topology, received_on, packet, None).ok_or(Discard::NoLink)?;
         let location = Location { topology, link };
         self.trace
             .update(|event| trace_event::link(event, location.link(), by));
+
         let identity = ClientIdentity::new(message, None, packet, |client| {
             self.leases
                 .records()
@@ -355,6 +394,7 @@ impl<'e> Handler<'e> {
         if self.admit(location, sender, &identity, trigger)?.is_none() {
             return Ok(Disposition::MessageHeld);
         }
+
         let mut out = Writer::new(self.replies.begin(), encode::PAYLOAD_LEN_MAX);
         legacy::write_use_multicast(message, server_duid, &mut out)
             .map_err(|_| Discard::ReplyTooLong)?;

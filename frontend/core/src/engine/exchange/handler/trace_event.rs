@@ -147,7 +147,9 @@ pub(super) fn wait_reason(event: &mut TraceEvent, waiting: &WaitReason) {
             "waiting for the store to grant more addresses or prefixes".to_owned(),
         ),
     };
-    (event.reason, event.text) = (reason.to_owned(), text);
+
+    reason.clone_into(&mut event.reason);
+    event.text = text;
 }
 
 /// Records the outstanding claims that a message is waiting for (R7).
@@ -182,7 +184,8 @@ pub(super) fn answer(
     plan: &Plan,
     cx: &Context<'_, '_>,
     leases: &Leases,
-    (reply, omitted): (&[u8], &[u16]),
+    reply: &[u8],
+    omitted: &[u16],
 ) {
     event.status = plan.status.map(status);
     event.rapid_reply = plan.rapid_commit;
@@ -193,6 +196,7 @@ pub(super) fn answer(
         .collect();
     event.options_left_out = omitted.iter().map(|code| u32::from(*code)).collect();
     event.options_sent = options_of(reply, cx.relay.is_some());
+
     for ia in &plan.ias {
         if let Some(refusal) = ia.refusal {
             add_note(
@@ -201,6 +205,18 @@ pub(super) fn answer(
             );
         }
     }
+
+    note_state_changes(event, before, cx.message.kind, leases);
+    note_partner_ranges(event, plan, leases);
+}
+
+/// Notes each of the client's leases whose state the message has changed.
+fn note_state_changes(
+    event: &mut TraceEvent,
+    before: &LeasesBefore,
+    kind: MessageKind,
+    leases: &Leases,
+) {
     for (prefix, state) in &before.0 {
         let Some((_, now)) = leases
             .records()
@@ -209,7 +225,8 @@ pub(super) fn answer(
         else {
             continue;
         };
-        let rule = match cx.message.kind {
+
+        let rule = match kind {
             MessageKind::Renew | MessageKind::Rebind | MessageKind::Request
                 if *state == LeaseState::Active && now == LeaseState::Released =>
             {
@@ -226,6 +243,10 @@ pub(super) fn answer(
             ),
         );
     }
+}
+
+/// Notes each lease that a Reply extends in a range of the partner (R5).
+fn note_partner_ranges(event: &mut TraceEvent, plan: &Plan, leases: &Leases) {
     for entry in plan
         .ias
         .iter()
@@ -274,6 +295,7 @@ fn trace_ia(
     } else {
         plan.timers()
     };
+
     let lease = |entry: &LeaseEntry| {
         let pool = cx
             .topology
@@ -293,6 +315,7 @@ fn trace_ia(
             },
         }
     };
+
     v1::TraceIa {
         refusal: ia
             .refusal
@@ -333,12 +356,14 @@ fn status(status: Status) -> v1::TraceStatus {
 /// The option codes in a response, except [`STRUCTURAL_OPTIONS`]. Values are omitted because they may be secret
 /// (SEC-07).
 fn options_of(reply: &[u8], is_relayed: bool) -> Vec<u32> {
-    let payload = match is_relayed {
-        true => unwrap_relay_reply(reply)
+    let payload = if is_relayed {
+        unwrap_relay_reply(reply)
             .map(|levels| levels.payload)
-            .unwrap_or_default(),
-        false => reply,
+            .unwrap_or_default()
+    } else {
+        reply
     };
+
     let Ok(message) = ServerMessage::decode(payload) else {
         return Vec::new();
     };

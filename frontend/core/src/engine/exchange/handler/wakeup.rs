@@ -52,9 +52,11 @@ impl Handler<'_> {
                     .wakeups
                     .push_back((Wakeup::Answers, serial..serial + 1));
             }
+
             self.exchange.unserved.on_query_result(self.now, &result);
             self.exchange.queries.record(self.now, result);
         }
+
         if was_idle {
             self.run_wakeups();
         }
@@ -117,21 +119,12 @@ impl Handler<'_> {
         // After the Replies, which may carry the keys that a Reconfigure needs (SV-401).
         self.reconfigure();
         self.run_wakeups();
+
         let answered_max = self.counters.held_answered + WAKEUPS_PER_TICK as u64;
         while self.counters.held_answered < answered_max
             && let Some(message) = self.exchange.hold_queue.take_due(self.now)
         {
-            let trigger = match message.waiting {
-                WaitReason::Partner(ref deferral) => Trigger::Deferred {
-                    deferral,
-                    expired: true,
-                },
-                WaitReason::Lookup(_) => Trigger::LookedUp,
-                WaitReason::Answer | WaitReason::Store => Trigger::Admitted,
-                WaitReason::Decision(_) => Trigger::Undecided,
-                WaitReason::Range { is_decided, .. } => Trigger::RangeTimeout { is_decided },
-            };
-            self.reprocess(&message, trigger);
+            self.reprocess(&message, timeout_trigger(&message.waiting));
             // Never put it back: it would be due immediately, and this loop would not end.
             self.exchange.hold_queue.recycle(message);
         }
@@ -142,6 +135,7 @@ impl Handler<'_> {
         if !self.exchange.pending.needs_scan(self.now, self.leases) {
             return;
         }
+
         let mut at = 0;
         for _ in 0..WAKEUPS_PER_TICK {
             let Some((next, reply)) = self.exchange.pending.take_due(self.now, self.leases, at)
@@ -152,6 +146,7 @@ impl Handler<'_> {
             self.send_pending(&reply);
             self.exchange.pending.recycle(reply);
         }
+
         self.exchange.pending.scanned(self.leases, false);
     }
 
@@ -159,6 +154,8 @@ impl Handler<'_> {
     fn send_pending(&mut self, reply: &PendingReply) {
         let meta = &reply.meta;
         let is_committed = self.leases.session().is_committed(&meta.waits_for);
+
+        // R4: the wait may have taken the reply past its deadline.
         if !self
             .leases
             .session_mut()
@@ -168,6 +165,7 @@ impl Handler<'_> {
                 .record_outcome(self.now, meta.traced.as_deref(), Err(Discard::SentTooLate));
             return self.counters.record_discard(Discard::SentTooLate);
         }
+
         if !meta.is_valid(self.leases) {
             self.trace.record_outcome(
                 self.now,
@@ -176,10 +174,12 @@ impl Handler<'_> {
             );
             return self.counters.record_discard(Discard::PromiseRefused);
         }
+
         let out = self.replies.begin();
         out.extend_from_slice(&reply.bytes);
         self.replies.commit(meta.to);
         self.counters.record_answer(meta.message_type, meta.cause);
+
         let why = if is_committed {
             self.counters.commit_waits_completed += 1;
             ("committed", "the store committed the leases")
@@ -220,6 +220,7 @@ impl Handler<'_> {
                 continue;
             }
 
+            // Oldest first for a range, and otherwise newest first.
             while let Some(serial) = if awaited.is_some() {
                 serials.next()
             } else {
@@ -231,20 +232,9 @@ impl Handler<'_> {
                     .take_if(serial, |waiting| wakeup.matches(waiting))
                 {
                     let waiting = message.waiting.clone();
-                    let trigger = match &waiting {
-                        WaitReason::Partner(deferral) => Trigger::Deferred {
-                            deferral,
-                            expired: false,
-                        },
-                        WaitReason::Range { is_decided, .. } => Trigger::RangeGranted {
-                            is_decided: *is_decided,
-                        },
-                        WaitReason::Lookup(_) => Trigger::LookedUp,
-                        WaitReason::Answer | WaitReason::Store => Trigger::Admitted,
-                        WaitReason::Decision(_) => Trigger::RetryClaims,
-                    };
-                    let outcome = self.resume(message, trigger);
+                    let outcome = self.resume(message, wakeup_trigger(&waiting));
                     answered += 1;
+
                     if awaited.is_some()
                         && matches!(outcome, Some(Disposition::AwaitingRange(pools)) if pools.contains(&awaited))
                     {
@@ -256,6 +246,7 @@ impl Handler<'_> {
                         }
                     }
                 }
+
                 if answered == WAKEUPS_PER_TICK {
                     self.exchange.wakeups.push_front((wakeup, serials));
                     return;
@@ -267,10 +258,12 @@ impl Handler<'_> {
     fn resume(&mut self, message: HeldMessage, trigger: Trigger<'_>) -> Option<Disposition> {
         let next_serial = self.exchange.hold_queue.serials().end;
         let outcome = self.reprocess(&message, trigger);
+
         let is_held = matches!(
             outcome,
             Some(Disposition::MessageHeld | Disposition::AwaitingRange(_))
         );
+
         // A newly held copy replaces it, even under another key: the key depends on the link id.
         if is_held && self.exchange.hold_queue.serials().end == next_serial {
             self.exchange.hold_queue.put_back(message);
@@ -290,5 +283,37 @@ impl Handler<'_> {
             self.counters.held_answered += 1;
         }
         outcome
+    }
+}
+
+/// The trigger with which a wakeup resumes a message that is held for this reason.
+fn wakeup_trigger(waiting: &WaitReason) -> Trigger<'_> {
+    match waiting {
+        WaitReason::Partner(deferral) => Trigger::Deferred {
+            deferral,
+            expired: false,
+        },
+        WaitReason::Range { is_decided, .. } => Trigger::RangeGranted {
+            is_decided: *is_decided,
+        },
+        WaitReason::Lookup(_) => Trigger::LookedUp,
+        WaitReason::Answer | WaitReason::Store => Trigger::Admitted,
+        WaitReason::Decision(_) => Trigger::RetryClaims,
+    }
+}
+
+/// The trigger for a message that was held for this reason and has timed out.
+fn timeout_trigger(waiting: &WaitReason) -> Trigger<'_> {
+    match waiting {
+        WaitReason::Partner(deferral) => Trigger::Deferred {
+            deferral,
+            expired: true,
+        },
+        WaitReason::Range { is_decided, .. } => Trigger::RangeTimeout {
+            is_decided: *is_decided,
+        },
+        WaitReason::Lookup(_) => Trigger::LookedUp,
+        WaitReason::Answer | WaitReason::Store => Trigger::Admitted,
+        WaitReason::Decision(_) => Trigger::Undecided,
     }
 }

@@ -72,6 +72,7 @@ impl Reconfigures {
         if self.jobs.len() >= REQUESTS_MAX {
             return false;
         }
+
         self.jobs.push_back(Job {
             request,
             at: 0,
@@ -96,6 +97,7 @@ impl Reconfigures {
         let Some(duid) = message.client_id else {
             return false;
         };
+
         self.clients.on_message(
             key_of_client(hash, relationship, link, duid),
             message.kind.to_wire(),
@@ -107,6 +109,7 @@ impl Reconfigures {
         if !self.jobs.is_empty() {
             return Some(self.next_step);
         }
+
         let deferred = self.deferred.front().map(|(due, ..)| *due);
         self.clients
             .next_due()
@@ -126,14 +129,13 @@ impl Reconfigures {
         incarnation: u16,
         now: impl FnOnce() -> Option<ClusterTime>,
     ) -> Offer {
-        let (true, true, Some(client), Some(keys)) = (
-            link.reconfigure,
-            message.reconfigure_accept,
-            message.client_id,
-            &self.keys,
-        ) else {
+        if !link.reconfigure || !message.reconfigure_accept {
+            return Offer::Nothing;
+        }
+        let (Some(client), Some(keys)) = (message.client_id, &self.keys) else {
             return Offer::Nothing;
         };
+
         let includes_key = match message.kind {
             MessageKind::Request | MessageKind::InformationRequest => true,
             MessageKind::Solicit => message.rapid_commit && link.rapid_commit,
@@ -142,6 +144,7 @@ impl Reconfigures {
         if !includes_key {
             return Offer::Accept;
         }
+
         let Some(now) = now() else {
             return Offer::Nothing;
         };
@@ -178,6 +181,7 @@ impl Offer {
         if *self == Self::Nothing {
             return Ok(());
         }
+
         out.option(opt::RECONF_ACCEPT, &[])?;
         match self {
             Self::Key { key, replay } if message_type == msg::REPLY => {

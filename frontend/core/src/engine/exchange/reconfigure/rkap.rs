@@ -62,6 +62,7 @@ impl Keys {
         mac.update(&(server_duid.len() as u64).to_be_bytes());
         mac.update(server_duid);
         mac.update(client_duid);
+
         let whole = mac.finalize().into_bytes();
         let mut key = [0; KEY_LEN];
         key.copy_from_slice(&whole[..KEY_LEN]);
@@ -85,12 +86,14 @@ pub(crate) fn write_reconfigure(
     writer.option(opt::SERVER_ID, server_duid)?;
     writer.option(opt::CLIENT_ID, target.duid.as_bytes())?;
     writer.option_u8(opt::RECONF_MSG, target.message.msg_type())?;
+
     // Written last, so that the digest ends the message. It is zero while being computed.
     writer.option(
         opt::AUTH,
         &option(target.replay, TYPE_DIGEST, &[0; KEY_LEN]),
     )?;
     writer.finish()?;
+
     let digest = digest(key, out);
     let digest_at = out.len() - KEY_LEN;
     out[digest_at..].copy_from_slice(&digest);

@@ -6,8 +6,8 @@
 use super::legacy;
 use crate::codec::wire::{CLIENT_PORT, msg, opt};
 use crate::codec::{
-    EncodeError, IaKind, LeaseTimes, MessageKind, RawOption, RelayChain, Timers, Writer,
-    encode_relay_reply,
+    EncodeError, IaKind, LeaseTimes, MessageKind, RawOption, RelayChain, RelayLevel, Timers,
+    Writer, encode_relay_reply,
 };
 use crate::engine::exchange::allocate::context::Context;
 use crate::engine::exchange::allocate::exclude;
@@ -62,6 +62,7 @@ pub(crate) fn has_room(cx: &Context<'_, '_>, message_len: usize, out: &mut Vec<u
     if message_len + OWN_LEN_MAX + cx.message.ias.len() * IA_LEN_MAX <= PAYLOAD_LEN_MAX {
         return true;
     }
+
     let entry = LeaseEntry {
         extended: true,
         ..LeaseEntry::withdrawn(Prefix::address(0))
@@ -75,6 +76,7 @@ pub(crate) fn has_room(cx: &Context<'_, '_>, message_len: usize, out: &mut Vec<u
         ias: cx.message.ias.iter().map(with_a_lease).collect(),
         ..Plan::reply()
     };
+
     write(&minimal, cx, &[], out).is_ok()
 }
 
@@ -122,6 +124,7 @@ fn write_message(
         out.option(opt::CLIENT_ID, client_id)?;
     }
     out.option(opt::SERVER_ID, cx.relationship.server_duid.as_bytes())?;
+
     let preference = cx.preference;
     if plan.message_type == msg::ADVERTISE && preference > 0 {
         out.option_u8(opt::PREFERENCE, preference)?;
@@ -133,9 +136,11 @@ fn write_message(
     if let Some(Status { code, text }) = plan.status {
         out.status_code(code, text)?;
     }
+
     if plan.body == Body::Registration {
         return write_registration(cx, out);
     }
+
     let timers = plan.timers();
     for ia in &plan.ias {
         write_ia(ia, timers, cx, out)?;
@@ -159,6 +164,7 @@ fn write_ia(
         timers
     };
     out.begin_ia(ia.kind, ia.iaid, timers)?;
+
     for entry in &ia.entries {
         let times = LeaseTimes {
             preferred_secs: entry.preferred.to_wire(),
@@ -175,6 +181,7 @@ fn write_ia(
             }
         }
     }
+
     if let Some(Status { code, text }) = ia.status {
         out.status_code(code, text)?;
     }
@@ -197,6 +204,7 @@ fn write_options(
     ) {
         return Ok(());
     }
+
     let limit = usize::from(cx.topology.network().answer_bytes) - HEADERS_LEN;
     let mut send = |code: u16, data: &[u8]| {
         match code {
@@ -207,6 +215,7 @@ fn write_options(
         }
         Ok(())
     };
+
     if may_register(cx) {
         send(opt::ADDR_REG_ENABLE, &[])?;
     }
@@ -224,6 +233,7 @@ fn write_options(
             send(code, data)?;
         }
     }
+
     Ok(())
 }
 
@@ -250,6 +260,7 @@ fn write_architectures(
     if common.peek().is_none() {
         return Ok(());
     }
+
     out.begin_option(opt::CLIENT_ARCH_TYPE)?;
     for kind in common {
         out.raw(kind)?;
@@ -267,42 +278,41 @@ fn supplied_by_relays<'a>(
     own: &'a [&'a OptionSet],
 ) -> impl Iterator<Item = (u16, &'a [u8])> {
     let levels = cx.relay.map(RelayChain::levels).unwrap_or_default();
-    levels
+    (0..levels.len()).rev().flat_map(move |at| {
+        levels[at]
+            .supplied
+            .iter()
+            .enumerate()
+            .filter(move |(position, option)| {
+                may_forward(cx, option.code)
+                    && !is_shadowed(&levels[at + 1..], option.code)
+                    && !own.iter().any(|set| set.has_code(option.code))
+                    && !is_repeat(&levels[at], *position, *option)
+            })
+            .map(|(_, option)| (option.code, option.data))
+    })
+}
+
+/// Whether the configuration lets relays supply this option, and the client has requested it.
+fn may_forward(cx: &Context<'_, '_>, code: u16) -> bool {
+    let allowed = &cx.topology.network().relay_supplied;
+    allowed.binary_search(&code).is_ok() && cx.message.oro.contains(code) && is_requestable(code)
+}
+
+/// Whether one of the levels nearer the client supplies this option too.
+fn is_shadowed(inner: &[RelayLevel<'_>], code: u16) -> bool {
+    inner
         .iter()
-        .enumerate()
-        .rev()
-        .flat_map(move |(at, level)| {
-            level
-                .supplied
-                .iter()
-                .enumerate()
-                .filter_map(move |(position, option)| {
-                    let code = option.code;
-                    let is_repeat = || {
-                        level
-                            .supplied
-                            .iter()
-                            .take(position)
-                            .any(|before| excludes(before, option))
-                    };
-                    let is_allowed = cx
-                        .topology
-                        .network()
-                        .relay_supplied
-                        .binary_search(&code)
-                        .is_ok()
-                        && cx.message.oro.contains(code)
-                        && is_requestable(code);
-                    let is_shadowed = || {
-                        levels[at + 1..]
-                            .iter()
-                            .any(|inner| inner.supplied.first(code).is_some())
-                    };
-                    let has_own = || own.iter().any(|set| set.has_code(code));
-                    (is_allowed && !is_shadowed() && !has_own() && !is_repeat())
-                        .then_some((code, option.data))
-                })
-        })
+        .any(|level| level.supplied.first(code).is_some())
+}
+
+/// Whether the option at `position` is an invalid repeat of an earlier one that the level supplies.
+fn is_repeat(level: &RelayLevel<'_>, position: usize, option: RawOption<'_>) -> bool {
+    level
+        .supplied
+        .iter()
+        .take(position)
+        .any(|before| excludes(before, option))
 }
 
 /// Writes the body of an Addr-reg-reply: an exact copy of the client's option.

@@ -32,6 +32,7 @@ pub(crate) fn write(cx: &Context<'_, '_>, out: &mut Writer<'_>) -> Result<(), En
         }
         _ => Status::none_available(IaKind::Na),
     };
+
     for ia in cx.temporary {
         out.begin_option(opt::IA_TA)?;
         out.raw(&ia.iaid.to_be_bytes())?;
@@ -51,6 +52,7 @@ pub(crate) fn unicast_server_duid<'t>(
             if topology.network().legacy => {}
         _ => return Err(Discard::UnicastDestination),
     }
+
     validate(message)?;
     let server = message
         .server_id

@@ -108,6 +108,7 @@ impl PendingReplies {
         if self.ring.len() >= PENDING_MAX {
             return false;
         }
+
         let mut bytes = self.spare.pop().unwrap_or_default();
         bytes.clear();
         bytes.extend_from_slice(reply);
@@ -123,10 +124,8 @@ impl PendingReplies {
         from: usize,
     ) -> Option<(usize, PendingReply)> {
         let at = (from..self.ring.len()).find(|at| {
-            self.ring[*at].meta.due() <= now
-                || leases
-                    .session()
-                    .is_committed(&self.ring[*at].meta.waits_for)
+            let meta = &self.ring[*at].meta;
+            meta.due() <= now || leases.session().is_committed(&meta.waits_for)
         })?;
         self.ring.remove(at).map(|reply| (at, reply))
     }

@@ -65,6 +65,7 @@ impl Unanswered {
                 *latest = arrived.unwrap_or(*latest);
                 latest.saturating_since(*first)
             });
+
         Attempt {
             elapsed_ms: message.elapsed_ms(),
             observed,
@@ -118,10 +119,11 @@ impl Unanswered {
         message: &ClientMessage<'_>,
         is_deferred: bool,
     ) -> bool {
-        let (key, latest) = (message_key(client, message), self.latest.get(client));
+        let key = message_key(client, message);
+        let latest = self.latest.get(client);
         match message.kind {
             MessageKind::Release => {
-                return latest != Some(&key) && !is_off(Mechanism::ObsoleteRelease);
+                return latest != Some(&key) && drops_obsolete_releases();
             }
             MessageKind::Decline => return false,
             MessageKind::Request if is_deferred && latest.is_some_and(|latest| *latest != key) => {
@@ -129,11 +131,19 @@ impl Unanswered {
             }
             _ => {}
         }
+
+        // The client has sent a Release since the latest copy of this message.
         match (self.releases.get(client), self.arrivals.get(key)) {
             (Some(released), Some((_, latest))) => released > latest,
             _ => false,
         }
     }
+}
+
+/// Whether a held Release is dropped once it may end a newer lease. Always true, unless a simulation disables the
+/// safeguard.
+pub(super) fn drops_obsolete_releases() -> bool {
+    !is_off(Mechanism::ObsoleteRelease)
 }
 
 /// Identifies a message by client, type and transaction ID. `client` is a keyed hash, so an attacker cannot make

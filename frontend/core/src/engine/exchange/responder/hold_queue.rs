@@ -41,7 +41,7 @@ pub(crate) enum WaitReason {
     Lookup(u64),
     /// Waiting for the answer of an outside system.
     Answer,
-    /// For the client's host during a load, or its leases during a handover.
+    /// Waiting for the client's host during a load, or for its leases during a handover.
     Store,
     /// Waiting for a decision on the claims (R7) of the client with this hash.
     Decision(u64),
@@ -228,6 +228,7 @@ impl HoldQueue {
         if self.capacity == 0 || packet.bytes.len() > MESSAGE_LEN_MAX {
             return HoldOutcome::Refused;
         }
+
         self.remove(key);
         let mut outcome = HoldOutcome::Stored;
         if self.tail - self.head == self.capacity as u64 {
@@ -237,6 +238,7 @@ impl HoldQueue {
             }
             self.head += 1;
         }
+
         let origin = Origin {
             source: packet.source,
             source_port: packet.source_port,
@@ -254,11 +256,16 @@ impl HoldQueue {
                 origin,
             });
         }
+
         self.track(now, &waiting, self.tail);
         let slot = &mut self.slots[index];
         slot.bytes.clear();
         slot.bytes.extend_from_slice(packet.bytes);
-        (slot.waiting, slot.key, slot.since, slot.origin) = (Some(waiting), key, now, origin);
+        slot.waiting = Some(waiting);
+        slot.key = key;
+        slot.since = now;
+        slot.origin = origin;
+
         self.by_key.insert(key, self.tail);
         self.tail += 1;
         self.waiting_count += 1;
@@ -273,6 +280,7 @@ impl HoldQueue {
         }
     }
 
+    /// Adds a held message to the indexes that apply to its reason.
     fn track(&mut self, since: LocalTime, waiting: &WaitReason, serial: u64) {
         if waiting.timeout() < HOLD_TIMEOUT {
             self.due_early.insert((since + waiting.timeout(), serial));
@@ -313,6 +321,8 @@ impl HoldQueue {
         {
             return self.take(serial);
         }
+
+        // All other messages have the same timeout, so they fall due in the order of the ring.
         while self.head < self.tail {
             let index = self.index(self.head);
             let slot = &self.slots[index];
@@ -334,6 +344,7 @@ impl HoldQueue {
         if self.waiting_count == 0 {
             return None;
         }
+
         let Slot { since, waiting, .. } = &self.slots[self.index(self.head)];
         let slack = if matches!(waiting, Some(WaitReason::Partner(_))) {
             STANDBY_SLACK
@@ -362,6 +373,7 @@ impl HoldQueue {
         if !self.serials().contains(&serial) {
             return None;
         }
+
         let index = self.index(serial);
         if self.slots[index].waiting.as_ref().is_some_and(predicate) {
             self.take(serial)
@@ -387,6 +399,7 @@ impl HoldQueue {
             .slots
             .get(index)
             .is_some_and(|slot| slot.waiting.is_none());
+
         if !is_free
             || !self.serials().contains(&message.serial)
             || self.by_key.contains_key(&message.key)
@@ -394,10 +407,15 @@ impl HoldQueue {
             self.recycle(message);
             return;
         }
+
         self.track(message.since, &message.waiting, message.serial);
         let slot = &mut self.slots[index];
-        (slot.waiting, slot.key, slot.since) = (Some(message.waiting), message.key, message.since);
-        (slot.bytes, slot.origin) = (message.bytes, message.origin);
+        slot.waiting = Some(message.waiting);
+        slot.key = message.key;
+        slot.since = message.since;
+        slot.bytes = message.bytes;
+        slot.origin = message.origin;
+
         self.by_key.insert(message.key, message.serial);
         self.waiting_count += 1;
     }

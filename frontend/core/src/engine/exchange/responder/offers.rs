@@ -46,6 +46,16 @@ struct Clients {
     held_until: LocalTime,
 }
 
+/// A message that is being handled.
+#[derive(Clone, Copy)]
+pub(crate) struct Incoming<'a, 'm> {
+    pub(crate) message: &'a ClientMessage<'m>,
+    /// The client's keyed hash.
+    pub(crate) client: u64,
+    /// False if the message is resumed after a hold.
+    pub(crate) is_new: bool,
+}
+
 impl PartnerOffers {
     /// Whether the partner offered the requested address during an interruption, when the store cannot confirm that
     /// it is running.
@@ -54,12 +64,19 @@ impl PartnerOffers {
         now: LocalTime,
         leases: &Leases,
         at: LinkAndServer<'_>,
-        (message, client, is_new): (&ClientMessage<'_>, u64, bool),
+        incoming: Incoming<'_, '_>,
         line: Option<&ClientLine>,
         selection: &Selection<'_>,
     ) -> bool {
-        let (relationship, offered) = (at.relationship().id, selection.offered);
+        let Incoming {
+            message,
+            client,
+            is_new,
+        } = incoming;
+        let relationship = at.relationship().id;
+        let offered = selection.offered;
         let is_first = !selection.attempt.is_retransmission(at.relationship());
+
         let Some(since) = leases.session().interrupted_since(now, selection.partner) else {
             self.clear(now, relationship);
             // The partner has answered the deferred message, although its update may not have arrived yet.
@@ -67,12 +84,14 @@ impl PartnerOffers {
                 && offered == Some(OfferedBy::Partner)
                 && self.chose_partner(relationship, client);
         };
+
         if message.kind == MessageKind::Solicit {
             let chose_partner = self.chose_partner(relationship, client);
             // A Solicit held since before the interruption may have got its offer before the partner failed.
             if is_new {
                 self.record_solicit(relationship, client);
             }
+
             // Only the owner of its range can give a returning client its previous lease.
             if offered == Some(OfferedBy::Partner) && is_first {
                 return true;
@@ -80,6 +99,7 @@ impl PartnerOffers {
             return chose_partner
                 && !ias_of(at.link_id(), message).any(|ia| leases.records().has_lease(ia));
         }
+
         let may_be_partitioned = is_first && leases.session().was_recently_disconnected(now);
         if offered == Some(OfferedBy::Partner)
             && (self.should_defer(now, since, relationship, client) || may_be_partitioned)
@@ -128,9 +148,11 @@ impl PartnerOffers {
     ) -> bool {
         let clients = self.0.entry(relationship).or_default();
         clients.held_until = now + DEFER_DURATION;
+
         if let Some(first) = clients.requested.get_mut(client) {
             return now.saturating_since(*first.get_or_insert(now)) < DEFER_DURATION;
         }
+
         let is_offered_since = now.saturating_since(since) >= REQUEST_DELAY_MAX;
         if is_offered_since {
             clients.requested.insert(client, Some(now));
@@ -159,6 +181,9 @@ pub(crate) fn offered_by(
     {
         return None;
     }
+
+    // Reviving a lease that has ended in the store requires the store, so a disconnected frontend
+    // cannot have offered it.
     if is_request && !leases.session().is_connected() {
         let mut listed = listed_by_ia(at.link_id(), message);
         if listed.any(|(ia, prefix)| {
@@ -170,6 +195,7 @@ pub(crate) fn offered_by(
             return Some(OfferedBy::Partner);
         }
     }
+
     let requested = message
         .ias
         .iter()
@@ -177,6 +203,7 @@ pub(crate) fn offered_by(
         .filter_map(|lease| listed_prefix(&lease));
     // Either partner may assign a fixed lease, so the owner of its range is irrelevant.
     let requested = requested.filter(|prefix| !leases.records().is_reserved(*prefix));
+
     // Ignore free leases: only one partner may know their previous client, and both must reach the same decision.
     let is_held = |prefix| {
         leases
@@ -186,6 +213,7 @@ pub(crate) fn offered_by(
     };
     // A Solicit lists the client's previous leases. Either partner can offer those that it still holds.
     let requested = requested.filter(|prefix| is_request || !is_held(*prefix));
+
     let owner_of = |prefix| match leases.owner_of(prefix) {
         Owner::Me => Some(OfferedBy::Me),
         Owner::Partner(owner) if owner == partner => Some(OfferedBy::Partner),
@@ -199,6 +227,7 @@ pub(crate) fn offered_by(
         }
         _ => None,
     };
+
     let mut owners = requested.clone().filter_map(owner_of);
     let Some(first) = owners.next() else {
         return if is_request {
@@ -207,9 +236,12 @@ pub(crate) fn offered_by(
             owner_of(previous_lease(leases, at, message, line)?)
         };
     };
+
     if owners.all(|owner| owner == first) {
         return Some(first);
     }
+
+    // Both partners own some of the leases, so only the new ones count.
     let new = requested.filter(|prefix| !is_held(*prefix));
     let mut owners = new.filter_map(owner_of);
     let first = owners.next()?;
@@ -230,6 +262,7 @@ fn previous_lease(
             .pool(pool)
             .is_some_and(|pool| pool.relationship == at.relationship().id)
     };
+
     let usable =
         freed.filter(|lease| is_ours(lease.pool) && !leases.records().is_reserved(lease.prefix));
     usable

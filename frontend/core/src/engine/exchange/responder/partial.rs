@@ -50,6 +50,7 @@ impl DeferredClients {
             }
             _ => return false,
         };
+
         selection.partner.is_some()
             && selection.partner_status == ServiceStatus::HEALTHY
             && selection.relationship.answering != Answering::Any
@@ -58,6 +59,7 @@ impl DeferredClients {
             && self.waited(now, client, message) < timeout
     }
 
+    /// How long a client has been deferred. Starts counting if it was not, unless too many clients are.
     fn waited(&mut self, now: LocalTime, mut client: u64, message: &ClientMessage<'_>) -> Duration {
         // A client that reports Elapsed Time is deferred in every new transaction, because the partner may have its
         // leases.
@@ -69,6 +71,7 @@ impl DeferredClients {
                 .iter()
                 .fold(1, |id, byte| id << 8 | u64::from(*byte));
         }
+
         if now >= self.next_sweep {
             #[expect(
                 clippy::disallowed_methods,
@@ -78,6 +81,7 @@ impl DeferredClients {
                 .retain(|_, since| now < *since + DEFERRAL_COOLDOWN);
             self.next_sweep = now + RENEWAL_DEFERRAL;
         }
+
         if self.since.len() >= CLIENTS_MAX && !self.since.contains_key(&client) {
             return Duration::MAX;
         }

@@ -8,6 +8,7 @@
 //! A held message is evaluated again whenever a partner's status changes. A wrong decision can delay a client or give
 //! it a second lease (R9), but cannot assign an address twice.
 
+use super::attempt::drops_obsolete_releases;
 use super::offers::DEFER_DURATION;
 use super::selection::{Decision, OfferedBy, Selection, decide};
 use crate::codec::{ClientMessage, MessageKind};
@@ -15,7 +16,6 @@ use crate::engine::counters::Cause;
 use crate::engine::exchange::config::topology::LinkAndServer;
 use crate::engine::exchange::message::{ias_of, listed_by_ia, listed_prefixes};
 use crate::engine::leases::{CATCH_UP_TIMEOUT, Leases, ServiceStatus};
-use leasehold_proto::sabotage::{Mechanism, is_off};
 use leasehold_proto::time::LocalTime;
 use leasehold_proto::types::{FrontendId, LinkId, LogIndex};
 use std::time::Duration;
@@ -85,17 +85,11 @@ impl Rule<'_, '_> {
         let hold = held.map(|held| held.hold);
         let expired_deferral = if expired { held } else { None };
         let ended = expired_deferral.map(|held| held.hold);
-        // The partner has handled this Release, and the client may have requested the lease again since.
-        if self.message.kind == MessageKind::Release
-            && !is_off(Mechanism::ObsoleteRelease)
-            && let Some(held) = held
-            && self
-                .leases
-                .records()
-                .has_changed_since(ias_of(self.at.link_id(), self.message), held.read)
-        {
+
+        if held.is_some_and(|held| self.is_obsolete_release(held)) {
             return Verdict::Drop;
         }
+
         match expired_deferral {
             // A client that needs a new lease would have retransmitted by now.
             Some(held) if held.hold == Hold::Standby => {
@@ -108,6 +102,8 @@ impl Rule<'_, '_> {
                     Verdict::Drop
                 };
             }
+
+            // The hold may have been for a copy from another relay, so the binding is not checked.
             Some(_) if self.selection.is_line_ambiguous => {}
             Some(held)
                 if matches!(held.hold, Hold::Contested | Hold::Takeover)
@@ -117,6 +113,7 @@ impl Rule<'_, '_> {
             }
             _ => {}
         }
+
         let cause = match decide(self.selection) {
             Decision::Answer(cause) => cause,
             // The previous partner may have dropped the message, and its replacement was not yet a partner.
@@ -126,6 +123,7 @@ impl Rule<'_, '_> {
             Decision::Defer if self.is_renewal_for_joining_partner() => Cause::NewPartner,
             Decision::Defer => return Verdict::Defer,
         };
+
         // If the binding has changed already, the partner's answer was lost, and a second one is harmless.
         let is_contested = match hold {
             Some(Hold::Contested | Hold::Takeover) => !expired,
@@ -134,21 +132,14 @@ impl Rule<'_, '_> {
             _ if matches!(cause, Cause::Elapsed | Cause::Retransmitted) => self.is_unchanged(held),
             _ => self.partner_may_answer(cause) && self.may_get_two_leases(),
         };
+
         // A copy that can be answered replaces the held one.
         let awaits_other_relay =
             self.selection.is_line_ambiguous && self.assigns() && ended != Some(Hold::Contested);
         if awaits_other_relay && ended != Some(Hold::CatchUp) {
             Verdict::Delay(Hold::Contested, cause)
         } else if is_contested && self.receives_updates() {
-            let hold = match hold {
-                Some(running @ (Hold::Contested | Hold::Takeover)) => running,
-                _ if self.may_get_two_leases()
-                    && partner_assigns(self.leases, self.selection, self.message.kind) =>
-                {
-                    Hold::Takeover
-                }
-                _ => Hold::Contested,
-            };
+            let hold = self.contested_hold(hold);
             Verdict::Delay(hold, cause)
         } else if self.leases.session().is_catching_up(self.now)
             && ended != Some(Hold::CatchUp)
@@ -157,6 +148,31 @@ impl Rule<'_, '_> {
             Verdict::Delay(Hold::CatchUp, cause)
         } else {
             Verdict::Answer(cause)
+        }
+    }
+
+    /// Whether the partner has handled this held Release. The client may have requested the lease again since.
+    fn is_obsolete_release(&self, held: &Deferral) -> bool {
+        self.message.kind == MessageKind::Release
+            && drops_obsolete_releases()
+            && self
+                .leases
+                .records()
+                .has_changed_since(ias_of(self.at.link_id(), self.message), held.read)
+    }
+
+    /// The hold for a message that the partner may be answering too. `current` is its hold so far.
+    fn contested_hold(&self, current: Option<Hold>) -> Hold {
+        if let Some(running @ (Hold::Contested | Hold::Takeover)) = current {
+            return running;
+        }
+
+        if self.may_get_two_leases()
+            && partner_assigns(self.leases, self.selection, self.message.kind)
+        {
+            Hold::Takeover
+        } else {
+            Hold::Contested
         }
     }
 
@@ -181,8 +197,8 @@ impl Rule<'_, '_> {
         }
     }
 
-    /// Whether the partner may drop this renewal because it does not yet know of its role. Holding it would not do,
-    /// since the next rebalancing step may remove this frontend.
+    /// Whether the partner may drop this renewal because it does not yet know of its role. Holding the renewal would
+    /// not help, since the next rebalancing step may remove this frontend.
     fn is_renewal_for_joining_partner(&self) -> bool {
         matches!(self.message.kind, MessageKind::Renew | MessageKind::Rebind)
             && self
@@ -209,11 +225,11 @@ impl Rule<'_, '_> {
             MessageKind::Renew | MessageKind::Rebind if !self.at.topology.has_caches => true,
             _ => return false,
         };
-        let (session, records, link) = (
-            self.leases.session(),
-            self.leases.records(),
-            self.at.link_id(),
-        );
+
+        let session = self.leases.session();
+        let records = self.leases.records();
+        let link = self.at.link_id();
+
         // The partner may have renewed the lease for an earlier or faster copy.
         let age = Duration::from_millis(session.timing().packet_delay_ms.into())
             + self.selection.attempt.waited()
@@ -223,6 +239,7 @@ impl Rule<'_, '_> {
                 .cluster_time_at_most(self.now)
                 .is_some_and(|now| contact + age < now)
         };
+
         session.is_replay_complete()
             && !held.is_some_and(|held| {
                 records.has_changed_since(ias_of(link, self.message), held.read)
@@ -244,8 +261,9 @@ impl Rule<'_, '_> {
             offered,
             ..
         } = self.selection;
+
         match cause {
-            // The partner holds this one. If both did, both would answer.
+            // The partner holds a retransmission before it answers. If both held it, both would answer.
             _ if attempt.is_retransmission(relationship) => false,
             // The partner may not yet know that it is no longer preferred.
             Cause::PartnerLinkDown | Cause::RelayUnseen => {
@@ -288,15 +306,20 @@ impl Rule<'_, '_> {
             self.message.kind,
             MessageKind::Solicit | MessageKind::Request | MessageKind::Renew | MessageKind::Rebind
         );
+
         // An Advertise triggers an immediate Request, and the partner may not yet know that this frontend is back.
-        has_one_responder
+        if has_one_responder
             && (self.message.kind == MessageKind::Solicit || self.may_get_two_leases())
-            || wants_leases
-                && self
-                    .leases
-                    .session()
-                    .cluster_time_at_most(self.now)
-                    .is_none()
+        {
+            return true;
+        }
+
+        wants_leases
+            && self
+                .leases
+                .session()
+                .cluster_time_at_most(self.now)
+                .is_none()
     }
 }
 

@@ -83,11 +83,12 @@ pub(crate) fn choose_server(
             .own_server_with_duid(server_duid)
             .ok_or(Discard::OtherServer);
     }
+
     let count = topology.relationships_on(link);
     if message.kind == MessageKind::Rebind && count > 1 {
         // Leases from another link do not count: the client's server on this link withdraws them.
         let is_on_link = |pool: &&Pool| pool.link == topology.link(link).id;
-        // Nor do reserved ones, which any server may have assigned.
+        // Reserved leases do not count either, because any server may have assigned them.
         let listed = message
             .ias
             .iter()
@@ -97,6 +98,7 @@ pub(crate) fn choose_server(
             .filter_map(|prefix| topology.pool_of(prefix))
             .filter(is_on_link)
             .peekable();
+
         if pools.peek().is_some() {
             // Only the server that assigned the leases answers this Rebind.
             return pools
@@ -104,6 +106,7 @@ pub(crate) fn choose_server(
                 .ok_or(Discard::NotOurs);
         }
     }
+
     let first = spread(client, count);
     for rank in 0..count {
         let Some(at) = topology.relationship_on(link, (first + rank) % count) else {
@@ -119,6 +122,7 @@ pub(crate) fn choose_server(
             };
         }
     }
+
     Err(Discard::NotOurs)
 }
 
@@ -158,6 +162,7 @@ fn spread(client: &[u8], count: usize) -> usize {
     if count < 2 {
         return 0;
     }
+
     let hash = SipHasher24::new_with_keys(SPREAD_KEY.0, SPREAD_KEY.1).hash(client);
     usize::try_from(hash % count).unwrap_or(0)
 }
@@ -208,10 +213,12 @@ impl<'a> Selection<'a> {
         client: &[u8],
         relay: Option<u128>,
     ) -> Self {
-        let (relationship, link) = (at.relationship(), at.link_id());
+        let relationship = at.relationship();
+        let link = at.link_id();
         let partner = relationship.partner_of(leases.session().frontend());
         // In hot standby the primary owns all buckets, so skip the hash.
         let needs_bucket = relationship.buckets == BucketMode::LoadBalancing;
+
         Self {
             relationship,
             partner,
@@ -247,6 +254,7 @@ pub(crate) fn decide(selection: &Selection<'_>) -> Decision {
     if selection.offered_while_interrupted {
         return Decision::Defer;
     }
+
     if let Some(cause) = preference(selection) {
         Decision::Answer(cause)
     } else if selection.attempt.is_late(selection.relationship) {
@@ -270,16 +278,20 @@ pub(crate) fn is_preferred(selection: &Selection<'_>) -> bool {
 /// because the other does not receive the message. Then a frontend that is itself marked down defers. Otherwise the
 /// default rule applies.
 fn preference(selection: &Selection<'_>) -> Option<Cause> {
-    let (own_status, partner_status) = (selection.own_status, selection.partner_status);
+    let own_status = selection.own_status;
+    let partner_status = selection.partner_status;
     let default_preference = default_preference(selection);
+
     if !partner_status.is_live {
         return default_preference.or(Some(Cause::PartnerDown));
     }
+
     match (own_status.sees_relay, partner_status.sees_relay) {
         (true, false) => return default_preference.or(Some(Cause::RelayUnseen)),
         (false, true) => return None,
         _ => {}
     }
+
     match (own_status.is_link_up, partner_status.is_link_up) {
         (true, false) => default_preference.or(Some(Cause::PartnerLinkDown)),
         (false, true) => None,

@@ -148,11 +148,14 @@ impl Unserved {
         let (port, key) = self.keys(origin);
         let share = self.share(origin, link);
 
+        // A known client's record is rewritten only if it is out of date. New clients are
+        // rate-limited.
         let mut is_current = false;
         if let Some(known) = self.table.get_mut(key) {
             known.last_asked = now;
             known.client.attempts += 1;
 
+            // A passing reason, such as a rate limit, must not hide a recent, more useful one.
             let age = now.saturating_since(known.written);
             is_current = if is_passing(self.current.reason) && !is_passing(known.client.reason()) {
                 age < PASSING_FOR

@@ -50,6 +50,7 @@ impl Search {
                 self.best
                     .insert((hit.is_partial, Reverse(record.last_asked), *key));
             }
+
             if self.best.len() > self.request.limit as usize {
                 self.best.pop_last();
                 self.more = true;
