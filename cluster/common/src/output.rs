@@ -47,6 +47,7 @@ pub fn redraw(lines: &[String]) -> Result<(), Failure> {
     let lines: Vec<String> = lines.iter().map(|line| format!("\x1b[K{line}")).collect();
     let mut out = io::stdout().lock();
     print_to(&mut out, format_args!("\x1b[H{}", lines.join("\n")))?;
+
     // The next redraw reports a closed terminal.
     let _ = out.write_all(b"\x1b[J").and_then(|()| out.flush());
     Ok(())
@@ -103,19 +104,18 @@ pub fn brief_lines(text: impl Display) -> String {
 /// [`sanitize`]. The whole line is limited too, since a value may be unquoted or contain backticks.
 pub fn brief(message: &str) -> String {
     let mut text = String::new();
-    for (part, max) in message
-        .split_inclusive('`')
-        .zip([LINE_LEN_MAX, QUOTE_LEN_MAX].into_iter().cycle())
-    {
-        text.push_str(&shorten(
-            part,
-            if part.ends_with('`') {
-                max
-            } else {
-                LINE_LEN_MAX
-            },
-        ));
+    // The parts alternate between text outside and inside backticks.
+    let limits = [LINE_LEN_MAX, QUOTE_LEN_MAX].into_iter().cycle();
+    for (part, limit) in message.split_inclusive('`').zip(limits) {
+        // Without a closing backtick, the last part is not a quoted value.
+        let max = if part.ends_with('`') {
+            limit
+        } else {
+            LINE_LEN_MAX
+        };
+        text.push_str(&shorten(part, max));
     }
+
     sanitize(&shorten(&text, LINE_LEN_MAX))
 }
 
@@ -124,32 +124,36 @@ fn shorten(text: &str, max: usize) -> Cow<'_, str> {
     if text.len() <= max {
         return text.into();
     }
-    let (head, tail) = (
-        text.floor_char_boundary(max / 6),
-        text.ceil_char_boundary(text.len() - max / 6),
-    );
+
+    let head = text.floor_char_boundary(max / 6);
+    let tail = text.ceil_char_boundary(text.len() - max / 6);
     format!("{}…{}", &text[..head], &text[tail..]).into()
 }
 
 /// Escapes control characters (except tab) and bidirectional overrides in the form `\u001b`, which is valid in TOML
 /// and JSON.
 pub fn sanitize(text: &str) -> String {
-    let needs_escape = |c: char| {
-        c.is_control() && c != '\t'
-            || matches!(c, '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
-    };
-    let escaped = |c: char| {
-        if needs_escape(c) {
-            format!("\\u{:04x}", u32::from(c))
-        } else {
-            c.to_string()
-        }
-    };
-    if text.contains(needs_escape) {
-        text.chars().map(escaped).collect()
-    } else {
-        text.to_owned()
+    if !text.contains(needs_escape) {
+        return text.to_owned();
     }
+
+    let mut escaped = String::new();
+    for c in text.chars() {
+        if needs_escape(c) {
+            escaped += &format!("\\u{:04x}", u32::from(c));
+        } else {
+            escaped.push(c);
+        }
+    }
+    escaped
+}
+
+fn needs_escape(c: char) -> bool {
+    let is_control = c.is_control() && c != '\t';
+    // Directional marks, line and paragraph separators, embeddings, overrides and isolates.
+    let changes_layout =
+        matches!(c, '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
+    is_control || changes_layout
 }
 
 /// Returns the terminal to prompt on, or `None` if the command is not interactive. Works even if one of the output
@@ -159,19 +163,21 @@ pub fn terminal() -> Option<Box<dyn Write>> {
         None
     } else if io::stderr().is_terminal() {
         Some(Box::new(io::stderr()))
+    } else if io::stdout().is_terminal() {
+        Some(Box::new(io::stdout()))
     } else {
-        io::stdout()
-            .is_terminal()
-            .then(|| Box::new(io::stdout()) as Box<dyn Write>)
+        None
     }
 }
 
 /// Prompts on a [`terminal`]. Anything but `y` or `yes` means no.
 pub fn confirm(question: &str, out: &mut impl Write, input: &mut impl BufRead) -> bool {
     let _ = write!(out, "{question} [y/N] ").and_then(|()| out.flush());
+
     let mut answer = String::new();
     // A read error means no.
     let _ = input.read_line(&mut answer);
+
     ["y", "yes"].contains(&answer.trim().to_lowercase().as_str())
 }
 
@@ -184,6 +190,7 @@ pub fn exit_with_sigpipe() -> ExitCode {
     if restored.is_ok() {
         let _ = raise(Signal::SIGPIPE);
     }
+
     ExitCode::from(ExitKind::BrokenPipe as u8)
 }
 

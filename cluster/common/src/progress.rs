@@ -55,7 +55,8 @@ impl Spinner {
 
 /// Shows a spinner until `work` completes.
 pub async fn with_spinner<T>(label: &'static str, work: impl Future<Output = T>) -> T {
-    let (mut work, spinner) = (std::pin::pin!(work), Spinner::new());
+    let mut work = std::pin::pin!(work);
+    let spinner = Spinner::new();
     loop {
         if let Ok(done) = tokio::time::timeout(TICK, &mut work).await {
             return done;

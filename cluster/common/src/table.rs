@@ -23,6 +23,7 @@ pub fn brief_text(table: &Table, count: usize, wide: bool) -> String {
     if wide {
         return text(table);
     }
+
     let cut = |row: &Row| row.cell_iter().take(count).cloned().collect::<Vec<_>>();
     let mut brief = Table::new();
     brief
@@ -60,6 +61,7 @@ pub fn text(table: &Table) -> String {
     {
         return fitted;
     }
+
     table
         .lines()
         .map(|line| line.trim_end().to_owned())
@@ -88,80 +90,86 @@ pub(crate) fn wrap_table(table: &Table, width: usize) -> Option<String> {
         .iter()
         .map(|w| usize::from(*w) + 2)
         .collect();
-    let fitting =
-        (1..=widths.len()).take_while(|count| widths[..*count].iter().sum::<usize>() <= width + 1);
-    let fitting = fitting.count().max(1);
+
+    // The first column always stays. The space after the last one is trimmed, so it need not fit.
+    let fitting = (1..=widths.len())
+        .take_while(|count| widths[..*count].iter().sum::<usize>() <= width + 1)
+        .count()
+        .max(1);
     if fitting >= widths.len() {
         return None;
     }
-    let cells = |row: &Row| {
-        row.cell_iter()
-            .map(|cell| sanitize(&cell.content()))
-            .collect::<Vec<_>>()
-    };
-    let columns = |cells: &[String]| -> String {
-        let padded = |(cell, width): (&String, &usize)| {
-            format!(
-                " {cell}{}",
-                " ".repeat(width.saturating_sub(1 + measure_text_width(cell)))
-            )
-        };
-        cells
-            .iter()
-            .zip(&widths)
-            .take(fitting)
-            .map(padded)
-            .collect()
-    };
-    let header = table.header().map(cells);
-    let mut lines: Vec<String> = header.iter().map(|header| columns(header)).collect();
-    for row in table.row_iter().map(cells) {
-        let first = columns(&row);
-        let Some(header) = &header else {
-            // In a key-value table, the value wraps beside its key.
-            let indent = " ".repeat(measure_text_width(&first) + 1);
-            lines.push(first + " ");
-            fill(
-                &mut lines,
-                &row.get(fitting..).unwrap_or_default().join(" "),
-                &indent,
-                width,
-            );
-            continue;
-        };
-        lines.push(first);
-        let rest = header
-            .iter()
-            .zip(&row)
-            .skip(fitting)
-            .filter(|(_, cell)| !matches!(cell.as_str(), "" | "-"));
-        for (at, (heading, cell)) in rest.enumerate() {
-            let text = if heading.is_empty() {
-                cell.clone()
-            } else {
-                format!("{heading}: {cell}")
-            };
-            match lines.last_mut() {
-                Some(last)
-                    if at > 0
-                        && measure_text_width(last) + 3 + measure_text_width(&text) <= width =>
-                {
-                    *last = format!("{last}   {text}");
-                }
-                _ => {
-                    lines.push(INDENT.to_owned());
-                    fill(&mut lines, &text, INDENT, width);
-                }
+    let widths = &widths[..fitting];
+
+    let header = table.header().map(cell_texts);
+    let mut lines = Vec::new();
+    if let Some(header) = &header {
+        lines.push(pad_columns(header, widths));
+    }
+
+    for row in table.row_iter().map(cell_texts) {
+        let first = pad_columns(&row, widths);
+        let overflow = row.get(fitting..).unwrap_or_default();
+        match &header {
+            Some(header) => {
+                lines.push(first);
+                let headings = header.get(fitting..).unwrap_or_default();
+                push_labelled(&mut lines, headings, overflow, width);
+            }
+            None => {
+                // In a key-value table, the value wraps beside its key.
+                let indent = " ".repeat(measure_text_width(&first) + 1);
+                lines.push(first + " ");
+                fill(&mut lines, &overflow.join(" "), &indent, width);
             }
         }
     }
-    Some(
-        lines
-            .iter()
-            .map(|line| line.trim_end())
-            .collect::<Vec<_>>()
-            .join("\n"),
-    )
+
+    let lines: Vec<&str> = lines.iter().map(|line| line.trim_end()).collect();
+    Some(lines.join("\n"))
+}
+
+fn cell_texts(row: &Row) -> Vec<String> {
+    row.cell_iter()
+        .map(|cell| sanitize(&cell.content()))
+        .collect()
+}
+
+/// Joins one cell for each of `widths` into a line.
+fn pad_columns(cells: &[String], widths: &[usize]) -> String {
+    let mut line = String::new();
+    for (cell, width) in cells.iter().zip(widths) {
+        let padding = " ".repeat(width.saturating_sub(1 + measure_text_width(cell)));
+        line += &format!(" {cell}{padding}");
+    }
+    line
+}
+
+/// Adds continuation lines with the non-empty cells as `heading: cell`, several to a line if they fit.
+fn push_labelled(lines: &mut Vec<String>, headings: &[String], cells: &[String], width: usize) {
+    let filled = headings
+        .iter()
+        .zip(cells)
+        .filter(|(_, cell)| !matches!(cell.as_str(), "" | "-"));
+    for (at, (heading, cell)) in filled.enumerate() {
+        let text = if heading.is_empty() {
+            cell.clone()
+        } else {
+            format!("{heading}: {cell}")
+        };
+
+        match lines.last_mut() {
+            Some(last)
+                if at > 0 && measure_text_width(last) + 3 + measure_text_width(&text) <= width =>
+            {
+                *last = format!("{last}   {text}");
+            }
+            _ => {
+                lines.push(INDENT.to_owned());
+                fill(lines, &text, INDENT, width);
+            }
+        }
+    }
 }
 
 /// Appends `text` to the last line, with word wrapping.

@@ -39,6 +39,13 @@ pub(crate) struct Dashboard {
     pub(crate) samples: BTreeMap<u64, VecDeque<v1::FrontendActivity>>,
 }
 
+/// How far the events have been read. Event numbers are only valid within one cluster.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct EventCursor {
+    cluster: u64,
+    newest: u64,
+}
+
 /// A frontend's recent throughput (per second) and latency.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Rates {
@@ -54,10 +61,10 @@ impl Snapshot {
         status.cluster_id.max(status.incarnation.into())
     }
 
-    /// `cursor` is the cluster and newest event number, from [`Dashboard::cursor`].
+    /// Polls the store, and reads the events that follow `cursor`.
     pub(crate) async fn fetch(
         access: &StoreAccess,
-        cursor: (u64, u64),
+        cursor: EventCursor,
     ) -> Result<Self, AdminError> {
         let cluster = health::Snapshot::fetch(access, false).await?;
         let findings = health::assess(&cluster);
@@ -67,8 +74,9 @@ impl Snapshot {
             pools,
             ..
         } = cluster;
-        let after = if Self::cluster(&status) == cursor.0 {
-            cursor.1
+
+        let after = if Self::cluster(&status) == cursor.cluster {
+            cursor.newest
         } else {
             0
         };
@@ -79,6 +87,7 @@ impl Snapshot {
         let events = access
             .call(async |mut store| store.list_events(request).await)
             .await?;
+
         Ok(Self {
             status,
             frontends,
@@ -90,21 +99,23 @@ impl Snapshot {
 }
 
 impl Dashboard {
-    pub(crate) fn cursor(&self) -> (u64, u64) {
-        (
-            Snapshot::cluster(&self.snapshot.status),
-            self.events.front().map_or(0, |event| event.number),
-        )
+    pub(crate) fn cursor(&self) -> EventCursor {
+        EventCursor {
+            cluster: Snapshot::cluster(&self.snapshot.status),
+            newest: self.events.front().map_or(0, |event| event.number),
+        }
     }
 
     pub(crate) fn add(&mut self, mut snapshot: Snapshot) {
         if Snapshot::cluster(&snapshot.status) != Snapshot::cluster(&self.snapshot.status) {
             *self = Self::default();
         }
+
         for event in snapshot.events.drain(..) {
             self.events.push_front(event);
         }
         self.events.truncate(EVENTS_MAX);
+
         snapshot
             .frontends
             .retain(|frontend| frontend.current || frontend.epoch == 0);
@@ -114,6 +125,7 @@ impl Dashboard {
                 .iter()
                 .any(|frontend| frontend.epoch == *epoch)
         });
+
         for frontend in &snapshot.frontends {
             let Some(now) = &frontend.activity else {
                 continue;
@@ -122,11 +134,17 @@ impl Dashboard {
             if samples.back().is_none_or(|last| last.at_ms < now.at_ms) {
                 samples.push_back(now.clone());
             }
+
+            // A rate needs two samples, even if they are further apart than the window.
             while samples.len() > 2 && now.at_ms.saturating_sub(samples[0].at_ms) > WINDOW_MS {
                 samples.pop_front();
             }
         }
-        (self.snapshot, self.updated_at, self.problem) = (snapshot, Some(Instant::now()), None);
+
+        self.snapshot = snapshot;
+        self.updated_at = Some(Instant::now());
+        self.problem = None;
+
         if let Some(answers) = self.reply_rate() {
             self.rate_history.push_front(answers);
             self.rate_history.truncate(RATE_HISTORY_MAX);
@@ -157,7 +175,10 @@ impl Dashboard {
             .samples
             .get(&frontend.epoch)
             .filter(|samples| frontend.live && samples.len() > 1)?;
-        let (old, new) = (samples.front()?, samples.back()?);
+        let old = samples.front()?;
+        let new = samples.back()?;
+
+        // Not zero, because `add` keeps only samples with increasing times.
         let elapsed_ms = new.at_ms - old.at_ms;
         let rate = |old: u64, new: u64| {
             new.saturating_sub(old)
@@ -165,12 +186,14 @@ impl Dashboard {
                 .saturating_add(elapsed_ms / 2)
                 / elapsed_ms
         };
+
         let counts = old
             .answer_times
             .iter()
             .zip(&new.answer_times)
             .map(|(old, new)| new.saturating_sub(*old));
         let counts: Vec<u128> = counts.map(u128::from).collect();
+
         Some(Rates {
             messages: rate(old.messages, new.messages),
             answers: rate(old.answers, new.answers),
@@ -181,12 +204,19 @@ impl Dashboard {
 
 /// The upper bound of the histogram bucket that contains the percentile.
 fn percentile(counts: &[u128], percent: u128) -> Option<u64> {
-    let (all, mut below) = (counts.iter().sum::<u128>(), 0_u128);
-    let bucket = counts.iter().position(|count| {
-        below += count;
-        all > 0 && below * 100 >= all * percent
-    })?;
-    Some(BUCKETS_US.get(bucket).copied().unwrap_or(u64::MAX))
+    let total: u128 = counts.iter().sum();
+    if total == 0 {
+        return None;
+    }
+
+    let mut seen = 0;
+    for (bucket, count) in counts.iter().enumerate() {
+        seen += *count;
+        if seen * 100 >= total * percent {
+            return Some(BUCKETS_US.get(bucket).copied().unwrap_or(u64::MAX));
+        }
+    }
+    None
 }
 
 #[cfg(test)]

@@ -18,12 +18,16 @@ pub(super) fn open(link: &str, port: u16) -> Option<NamedTempFile> {
         ));
         return None;
     }
-    let failed = |error| {
-        output::eprint(format_args!(
-            "Cannot start a browser ({error}). Open the link manually."
-        ))
-    };
-    launch(link).map_err(failed).ok()
+
+    match launch(link) {
+        Ok(file) => Some(file),
+        Err(error) => {
+            output::eprint(format_args!(
+                "Cannot start a browser ({error}). Open the link manually."
+            ));
+            None
+        }
+    }
 }
 
 fn launch(link: &str) -> io::Result<NamedTempFile> {
@@ -36,6 +40,7 @@ fn launch(link: &str) -> io::Result<NamedTempFile> {
         file,
         "<!doctype html><title>Leasehold</title><meta http-equiv=refresh content=\"0;url={link}\">"
     )?;
+
     // By convention, `BROWSER` is a colon-separated list in which `%s` is the URL.
     let command = std::env::var("BROWSER")
         .ok()
@@ -48,6 +53,7 @@ fn launch(link: &str) -> io::Result<NamedTempFile> {
         .stdin(Stdio::null())
         .stdout(Stdio::null())
         .stderr(Stdio::null());
+
     // A separate process group keeps Ctrl-C from killing the browser.
     let mut child = browser.process_group(0).spawn()?;
     std::thread::spawn(move || {
@@ -55,5 +61,6 @@ fn launch(link: &str) -> io::Result<NamedTempFile> {
             output::eprint("The browser exited with an error. Open the link manually.");
         }
     });
+
     Ok(file)
 }

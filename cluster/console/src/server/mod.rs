@@ -63,6 +63,7 @@ pub fn run(command: &ConsoleCommand) -> Result<(), Failure> {
         source: command.store.source()?.to_string(),
         key: hex(&key),
     };
+
     let runtime = runtime()?;
     let result = runtime.block_on(serve(command, console));
     // Do not wait for a pending DNS lookup.
@@ -77,6 +78,7 @@ async fn serve(command: &ConsoleCommand, mut console: Local) -> Result<(), Failu
         .call(async |mut store| store.status(v1::StatusRequest { stale: true }).await)
         .await?;
     console.access = console.access.shared().sticky();
+
     let listen_error = |error| {
         Failure::other(format!(
             "cannot listen on 127.0.0.1:{}: {error}; choose another --port",
@@ -87,14 +89,13 @@ async fn serve(command: &ConsoleCommand, mut console: Local) -> Result<(), Failu
         .await
         .map_err(listen_error)?;
     let port = listener.local_addr().map_err(listen_error)?.port();
+
     let catch = |kind| {
         signal(kind)
             .map_err(|error| Failure::other(format!("cannot install signal handlers: {error}")))
     };
-    let (mut terminate, mut interrupt) = (
-        catch(SignalKind::terminate())?,
-        catch(SignalKind::interrupt())?,
-    );
+    let mut terminate = catch(SignalKind::terminate())?;
+    let mut interrupt = catch(SignalKind::interrupt())?;
     let mut hangup = catch(SignalKind::hangup())?;
 
     let link = format!("http://127.0.0.1:{port}/#key={}", console.key);
@@ -104,11 +105,14 @@ async fn serve(command: &ConsoleCommand, mut console: Local) -> Result<(), Failu
          Press Ctrl-C to stop.",
         console.source
     ));
+
+    // The browser reads the redirect file later, so the file must exist while the console runs.
     let _launcher = if command.no_browser {
         None
     } else {
         browser::open(&link, port)
     };
+
     tokio::select! {
         never = console.serve(listener, FILES) => match never {},
         _ = hangup.recv() => Ok(()),

@@ -30,6 +30,7 @@ pub(super) fn draw(board: &Dashboard, source: &str, buffer: &mut Buffer) {
     for (line, area) in banner.into_iter().zip(lines.by_ref()) {
         line.render(area, buffer);
     }
+
     if let Some(area) = lines.next() {
         let [label, curve] =
             Layout::horizontal([Constraint::Length(20), Constraint::Fill(1)]).areas(area);
@@ -40,6 +41,7 @@ pub(super) fn draw(board: &Dashboard, source: &str, buffer: &mut Buffer) {
             .direction(RenderDirection::RightToLeft)
             .render(curve, buffer);
     }
+
     let sections = sections::all(board);
     // Each section has an empty line and a header.
     let room = lines.len().saturating_sub(2 * sections.len());
@@ -57,6 +59,7 @@ pub(super) fn draw(board: &Dashboard, source: &str, buffer: &mut Buffer) {
 pub(super) fn text(board: &Dashboard, source: &str) -> String {
     let mut lines = banner(board, source, usize::MAX);
     lines.push(Line::raw(reply_rate(board)));
+
     let mut sections = sections::all(board);
     let [.., events] = &mut sections;
     events.rows.truncate(TEXT_EVENTS_MAX);
@@ -65,6 +68,7 @@ pub(super) fn text(board: &Dashboard, source: &str) -> String {
             .iter()
             .flat_map(|section| table(section, usize::MAX)),
     );
+
     lines
         .iter()
         .map(|line| line.to_string().trim_end().to_owned())
@@ -83,36 +87,34 @@ fn banner(board: &Dashboard, source: &str, warnings_max: usize) -> Vec<Line<'sta
         "{}: leader {}, network version {}, {active} active leases; {source}",
         status.cluster, status.leader, status.network_version
     );
+    let mut lines = vec![Line::styled(sanitize(&title), Style::new().bold())];
+
+    let alarm = |text: String| Line::styled(sanitize(&text), ALARM);
+    lines.extend(stale_notice(board).map(alarm));
+
+    let findings = &board.snapshot.findings;
+    let actions = Vec::from_iter(findings.iter().filter(|found| found.needs_action()));
+    for found in actions.iter().take(warnings_max) {
+        lines.push(alarm(format!("warning: {}", found.problem)));
+    }
+    if actions.len() > warnings_max {
+        let more = actions.len() - warnings_max;
+        lines.push(alarm(format!("… and {more} more; see `leasehold status`")));
+    }
+    lines
+}
+
+/// Says how old the data is and why, unless it is current.
+fn stale_notice(board: &Dashboard) -> Option<String> {
     let age = board.updated_at.map(|at| at.elapsed()).unwrap_or_default();
-    let stale = (board.problem.is_some() || age > STALE_AFTER).then(|| {
-        let reason = board.problem.as_deref().unwrap_or("waiting for the store");
-        let reason = reason.split_whitespace().collect::<Vec<_>>().join(" ");
-        format!(
-            "Last updated {} ago: {reason}",
-            format_millis(age.as_secs().max(1) * 1000)
-        )
-    });
-    let actions = || {
-        board
-            .snapshot
-            .findings
-            .iter()
-            .filter(|found| found.needs_action())
-    };
-    let warnings = actions()
-        .take(warnings_max)
-        .map(|found| format!("warning: {}", found.problem));
-    let more = actions().count().saturating_sub(warnings_max);
-    let more = (more > 0).then(|| format!("… and {more} more; see `leasehold status`"));
-    let alarms = stale
-        .into_iter()
-        .chain(warnings)
-        .chain(more)
-        .map(|text| Line::styled(sanitize(&text), ALARM));
-    [Line::styled(sanitize(&title), Style::new().bold())]
-        .into_iter()
-        .chain(alarms)
-        .collect()
+    if board.problem.is_none() && age <= STALE_AFTER {
+        return None;
+    }
+
+    let reason = board.problem.as_deref().unwrap_or("waiting for the store");
+    let reason = reason.split_whitespace().collect::<Vec<_>>().join(" ");
+    let age = format_millis(age.as_secs().max(1) * 1000);
+    Some(format!("Last updated {age} ago: {reason}"))
 }
 
 fn reply_rate(board: &Dashboard) -> String {
@@ -150,32 +152,30 @@ fn table(section: &Section, max_rows: usize) -> Vec<Line<'static>> {
     {
         *last = format!("{last}  ({max_rows} of {})", section.rows.len());
     }
+
     let mut rows = vec![(Style::new().reversed(), header)];
-    rows.extend(section.rows.iter().take(max_rows).map(|(is_alarm, cells)| {
-        (
-            if *is_alarm { ALARM } else { Style::new() },
-            cells.iter().map(|cell| sanitize(cell)).collect(),
-        )
-    }));
-    let width = |column: usize| {
-        rows.iter()
-            .map(|(_, cells)| measure_text_width(&cells[column]))
-            .max()
-    };
-    let widths: Vec<usize> = (0..section.header.len()).filter_map(width).collect();
-    let line = |(style, cells): &(Style, Vec<String>)| {
-        let padded = |(cell, width): (&String, &usize)| {
-            cell.clone() + &" ".repeat(width + 2 - measure_text_width(cell))
-        };
-        Line::styled(
-            cells.iter().zip(&widths).map(padded).collect::<String>(),
-            *style,
-        )
-    };
-    [Line::default()]
-        .into_iter()
-        .chain(rows.iter().map(line))
-        .collect()
+    for row in section.rows.iter().take(max_rows) {
+        let style = if row.is_alarm { ALARM } else { Style::new() };
+        rows.push((style, row.cells.iter().map(|cell| sanitize(cell)).collect()));
+    }
+
+    let mut widths = vec![0_usize; section.header.len()];
+    for (_, cells) in &rows {
+        for (width, cell) in widths.iter_mut().zip(cells) {
+            *width = measure_text_width(cell).max(*width);
+        }
+    }
+
+    let mut lines = vec![Line::default()];
+    for (style, cells) in &rows {
+        let mut text = String::new();
+        for (cell, width) in cells.iter().zip(&widths) {
+            text.push_str(cell);
+            text.push_str(&" ".repeat(width + 2 - measure_text_width(cell)));
+        }
+        lines.push(Line::styled(text, *style));
+    }
+    lines
 }
 
 #[cfg(test)]

@@ -45,9 +45,11 @@ pub fn run(command: &TopCommand) -> Result<(), Failure> {
     let access = command.store.access_or_bootstrap()?.sticky();
     let source = command.store.source()?.to_string();
     let runtime = runtime()?;
+
     let mut board = Dashboard::default();
     // Poll once first, so that a wrong address or certificate fails as in any other command.
     board.add(runtime.block_on(Snapshot::fetch(&access, board.cursor()))?);
+
     let is_dumb = std::env::var_os("TERM").is_some_and(|term| term == "dumb");
     if command.once || is_dumb || output::terminal_size().is_none() || !io::stdin().is_terminal() {
         for _ in 0..RATE_POLLS_MAX {
@@ -58,6 +60,7 @@ pub fn run(command: &TopCommand) -> Result<(), Failure> {
         }
         return output::print(frame::text(&board, &source));
     }
+
     let board = RefCell::new(board);
     let result = runtime.block_on(async {
         tokio::select! {
@@ -65,6 +68,7 @@ pub fn run(command: &TopCommand) -> Result<(), Failure> {
             never = poll_loop(&board, &access) => match never {},
         }
     });
+
     let _ = io::stdout().flush();
     // A DNS lookup may still be in progress.
     runtime.shutdown_background();
@@ -84,12 +88,14 @@ async fn poll_loop(board: &RefCell<Dashboard>, access: &StoreAccess) -> Infallib
 
 /// Redraws until a quit key or signal. Dropping `terminal` restores the terminal, even on panic.
 async fn draw_loop(board: &RefCell<Dashboard>, source: &str) -> io::Result<()> {
-    let (mut terminate, mut interrupt) = (
-        signal(SignalKind::terminate())?,
-        signal(SignalKind::interrupt())?,
-    );
+    let mut terminate = signal(SignalKind::terminate())?;
+    let mut interrupt = signal(SignalKind::interrupt())?;
+
     let screen = BufWriter::new(io::stdout().into_raw_mode()?).into_alternate_screen()?;
     let mut terminal = Terminal::new(TermionBackend::new(screen))?;
+
+    // Reading keys blocks, so a thread does it. It drops `quit` at a quit key or at the end of
+    // input.
     let (quit, mut has_quit) = oneshot::channel::<()>();
     std::thread::spawn(move || {
         io::stdin()
@@ -99,6 +105,7 @@ async fn draw_loop(board: &RefCell<Dashboard>, source: &str) -> io::Result<()> {
             .find(|key| QUIT_KEYS.contains(key));
         drop(quit);
     });
+
     let source = format!("{source}; q to quit");
     loop {
         terminal.draw(|screen| frame::draw(&board.borrow(), &source, screen.buffer_mut()))?;

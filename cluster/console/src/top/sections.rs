@@ -17,8 +17,13 @@ const NEARLY_FULL_PERCENT: u128 = 95;
 
 pub(super) struct Section {
     pub(super) header: &'static [&'static str],
-    /// Whether the row needs attention, and its cells.
-    pub(super) rows: Vec<(bool, Vec<String>)>,
+    pub(super) rows: Vec<Row>,
+}
+
+pub(super) struct Row {
+    /// Whether the row needs attention.
+    pub(super) is_alarm: bool,
+    pub(super) cells: Vec<String>,
 }
 
 pub(super) fn all(board: &Dashboard) -> [Section; 4] {
@@ -30,78 +35,44 @@ pub(super) fn all(board: &Dashboard) -> [Section; 4] {
     ]
 }
 
-fn alarms_first(
-    header: &'static [&'static str],
-    rows: impl Iterator<Item = (bool, Vec<String>)>,
-) -> Section {
+fn alarms_first(header: &'static [&'static str], rows: impl Iterator<Item = Row>) -> Section {
     let mut rows: Vec<_> = rows.collect();
-    rows.sort_by_key(|(is_alarm, _)| !is_alarm);
+    rows.sort_by_key(|row| !row.is_alarm);
     Section { header, rows }
 }
 
 fn relationships(status: &v1::StatusAnswer) -> Section {
-    let row = |pair: &v1::RelationshipStatus| {
-        let partners = format!("{} {}", pair.primary, pair.secondary);
-        let since = if pair.since_ms == 0 {
-            dash()
-        } else {
-            age(status, pair.since_ms) + " ago"
-        };
-        (
-            pair.state != "NORMAL",
-            vec![
-                pair.name.clone(),
-                pair.state.clone(),
-                partners,
-                since,
-                pair.reason.clone(),
-            ],
-        )
-    };
+    let rows = status
+        .relationships
+        .iter()
+        .map(|pair| relationship_row(status, pair));
     alarms_first(
         &["relationship", "state", "partners", "changed", "reason"],
-        status.relationships.iter().map(row),
+        rows,
     )
 }
 
-fn frontends(board: &Dashboard) -> Section {
-    let row = |frontend: &v1::FrontendInfo| {
-        let state = FrontendState::from(frontend);
-        let mut cells = vec![frontend.name.clone(), state.label()];
-        cells.extend(match board.rates(frontend) {
-            Some(rates) => {
-                let [p50, p99] = rates.latency_us.map(format_latency);
-                [
-                    rates.messages.to_string(),
-                    rates.answers.to_string(),
-                    p50,
-                    p99,
-                ]
-            }
-            None => std::array::from_fn(|_| dash()),
-        });
-        cells.push(if frontend.live {
-            frontend.dirty_leases.to_string()
-        } else {
-            dash()
-        });
-        let activity = frontend
-            .activity
-            .as_ref()
-            .filter(|told| frontend.live && !told.reserve_pool.is_empty());
-        cells.push(activity.map_or_else(dash, |told| {
-            let lasts = told
-                .reserve_lasts_ms
-                .map(|ms| format!(", {}", format_millis(ms)))
-                .unwrap_or_default();
-            format!(
-                "{} {}{lasts}",
-                short_count(told.reserve.into()),
-                told.reserve_pool
-            )
-        }));
-        (state != FrontendState::Up, cells)
+fn relationship_row(status: &v1::StatusAnswer, pair: &v1::RelationshipStatus) -> Row {
+    let partners = format!("{} {}", pair.primary, pair.secondary);
+    let since = if pair.since_ms == 0 {
+        dash()
+    } else {
+        age(status, pair.since_ms) + " ago"
     };
+
+    Row {
+        is_alarm: pair.state != "NORMAL",
+        cells: vec![
+            pair.name.clone(),
+            pair.state.clone(),
+            partners,
+            since,
+            pair.reason.clone(),
+        ],
+    }
+}
+
+fn frontends(board: &Dashboard) -> Section {
     let header = &[
         "frontend",
         "state",
@@ -112,69 +83,126 @@ fn frontends(board: &Dashboard) -> Section {
         "unreported",
         "reserve",
     ];
-    alarms_first(header, board.snapshot.frontends.iter().map(row))
+    let rows = board
+        .snapshot
+        .frontends
+        .iter()
+        .map(|frontend| frontend_row(board, frontend));
+    alarms_first(header, rows)
 }
 
-fn pools(pools: &[v1::PoolInfo]) -> Section {
-    let row = |pool: &v1::PoolInfo| {
-        let used = in_use(pool);
-        let size = count(&pool.slots);
-        let percent = (used * 100).checked_div(size).unwrap_or(0).min(100);
-        let bar: String = (0..BAR_LEN)
-            .map(|at| {
-                if at < percent * BAR_LEN / 100 {
-                    '█'
-                } else {
-                    '·'
-                }
-            })
-            .collect();
-        let fill = if pool.retired {
-            "retired".to_owned()
-        } else {
-            format!("{bar} {percent:>3}%")
-        };
-        let counts = [used, size.saturating_sub(used), size, count(&pool.closed)].map(short_count);
-        (
-            percent,
-            [pool.name.clone(), fill]
-                .into_iter()
-                .chain(counts)
-                .collect::<Vec<_>>(),
-        )
-    };
-    let mut rows: Vec<_> = pools.iter().map(row).collect();
-    rows.sort_by_key(|(percent, _)| Reverse(*percent));
-    let rows = rows
-        .into_iter()
-        .map(|(percent, cells)| (percent >= NEARLY_FULL_PERCENT, cells));
-    Section {
-        header: &["pool", "usage", "in use", "available", "size", "closed"],
-        rows: rows.collect(),
+fn frontend_row(board: &Dashboard, frontend: &v1::FrontendInfo) -> Row {
+    let state = FrontendState::from(frontend);
+    let mut cells = vec![frontend.name.clone(), state.label()];
+
+    cells.extend(match board.rates(frontend) {
+        Some(rates) => {
+            let [p50, p99] = rates.latency_us.map(format_latency);
+            [
+                rates.messages.to_string(),
+                rates.answers.to_string(),
+                p50,
+                p99,
+            ]
+        }
+        None => std::array::from_fn(|_| dash()),
+    });
+
+    if frontend.live {
+        cells.push(frontend.dirty_leases.to_string());
+        cells.push(frontend.activity.as_ref().map_or_else(dash, reserve_text));
+    } else {
+        cells.extend([dash(), dash()]);
+    }
+
+    Row {
+        is_alarm: state != FrontendState::Up,
+        cells,
     }
 }
 
-fn events(board: &Dashboard) -> Section {
-    let row = |event: &v1::EventInfo| {
-        let description = if event.reason.is_empty() {
-            event_label(&event.what)
-        } else {
-            format!("{}: {}", event_label(&event.what), event.reason)
-        };
-        let ago = age(&board.snapshot.status, event.at_ms);
-        (
-            event.alarm,
-            vec![
-                event.number.to_string(),
-                ago,
-                event.subject.clone(),
-                description,
-            ],
-        )
+fn reserve_text(activity: &v1::FrontendActivity) -> String {
+    if activity.reserve_pool.is_empty() {
+        return dash();
+    }
+
+    let size = short_count(activity.reserve.into());
+    let pool = &activity.reserve_pool;
+    match activity.reserve_lasts_ms {
+        Some(ms) => format!("{size} {pool}, {}", format_millis(ms)),
+        None => format!("{size} {pool}"),
+    }
+}
+
+fn pools(pools: &[v1::PoolInfo]) -> Section {
+    let mut pools = Vec::from_iter(pools);
+    pools.sort_by_cached_key(|pool| Reverse(usage_percent(pool)));
+    Section {
+        header: &["pool", "usage", "in use", "available", "size", "closed"],
+        rows: pools.into_iter().map(pool_row).collect(),
+    }
+}
+
+fn pool_row(pool: &v1::PoolInfo) -> Row {
+    let percent = usage_percent(pool);
+    let usage = if pool.retired {
+        "retired".to_owned()
+    } else {
+        format!("{} {percent:>3}%", usage_bar(percent))
     };
+    let mut cells = vec![pool.name.clone(), usage];
+
+    let used = in_use(pool);
+    let size = count(&pool.slots);
+    cells.extend([used, size.saturating_sub(used), size, count(&pool.closed)].map(short_count));
+
+    Row {
+        is_alarm: percent >= NEARLY_FULL_PERCENT,
+        cells,
+    }
+}
+
+fn usage_percent(pool: &v1::PoolInfo) -> u128 {
+    (in_use(pool) * 100)
+        .checked_div(count(&pool.slots))
+        .unwrap_or(0)
+        .min(100)
+}
+
+fn usage_bar(percent: u128) -> String {
+    let filled = percent * BAR_LEN / 100;
+    (0..BAR_LEN)
+        .map(|at| if at < filled { '█' } else { '·' })
+        .collect()
+}
+
+fn events(board: &Dashboard) -> Section {
+    let status = &board.snapshot.status;
     Section {
         header: &["event", "age", "subject", "description"],
-        rows: board.events.iter().map(row).collect(),
+        rows: board
+            .events
+            .iter()
+            .map(|event| event_row(status, event))
+            .collect(),
+    }
+}
+
+fn event_row(status: &v1::StatusAnswer, event: &v1::EventInfo) -> Row {
+    let description = if event.reason.is_empty() {
+        event_label(&event.what)
+    } else {
+        format!("{}: {}", event_label(&event.what), event.reason)
+    };
+
+    Row {
+        is_alarm: event.alarm,
+        cells: vec![
+            event.number.to_string(),
+            age(status, event.at_ms),
+            event.subject.clone(),
+            description,
+        ],
     }
 }
 
