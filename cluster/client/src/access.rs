@@ -309,6 +309,7 @@ impl StoreAccess {
     ) -> Result<T, AdminError> {
         // Boxed, because a command's future may contain many calls.
         let rounds = Box::pin(self.try_nodes(&rpc));
+
         // Users of a sticky client show their own progress.
         if self.is_interactive() && self.last.is_none() {
             progress::with_spinner("waiting for the store", rounds).await
@@ -329,6 +330,7 @@ impl StoreAccess {
                 target.channel.clone(),
                 self.caller.clone(),
             ));
+
             match tokio::time::timeout(CALL_TIMEOUT, call).await {
                 Ok(Ok(response)) => {
                     failover.record_success(target);
@@ -350,7 +352,8 @@ impl StoreAccess {
     }
 
     fn refusal(&self, address: &str, status: &Status) -> AdminError {
-        let (code, why) = (status.code(), status.message());
+        let code = status.code();
+        let why = status.message();
         let message = match code {
             Code::NotFound => {
                 return AdminError::NotFound {
@@ -419,8 +422,9 @@ impl Round {
         if let Some(refusal) = self.refusal.take() {
             return refusal;
         }
-        let (tried, is_outcome_unknown) =
-            (std::mem::take(&mut self.tried), self.retry.must_not_retry);
+
+        let tried = std::mem::take(&mut self.tried);
+        let is_outcome_unknown = self.retry.must_not_retry;
         if self.any_reached {
             AdminError::Unavailable {
                 tried,
@@ -460,6 +464,7 @@ impl<'a> Failover<'a> {
             if !self.should_wait() {
                 return Err(self.round.take_error());
             }
+
             self.access
                 .unreachable
                 .lock()
@@ -474,6 +479,8 @@ impl<'a> Failover<'a> {
         if self.round.refusal.is_some() {
             return None;
         }
+
+        // Redirects and existing connections come first.
         while let Some((address, redirected_by)) = self.round.next.pop_front() {
             let channel = match self.round.connected.take() {
                 Some(channel) => Ok(channel),
@@ -498,6 +505,7 @@ impl<'a> Failover<'a> {
             }
         }
 
+        // The dialer connects to the remaining nodes.
         loop {
             match self.round.dialer.as_mut()?.next().await? {
                 (address, Ok(channel)) => {
@@ -518,8 +526,8 @@ impl<'a> Failover<'a> {
             .access
             .start_deadline
             .is_some_and(|deadline| Instant::now() < deadline);
-        may_wait && self.round.retry.should_retry()
-            || is_early && self.round.retry.may_be_starting()
+        (may_wait && self.round.retry.should_retry())
+            || (is_early && self.round.retry.may_be_starting())
     }
 
     fn record_success(&self, target: Target) {
@@ -535,17 +543,22 @@ impl<'a> Failover<'a> {
     }
 
     fn record_failure(&mut self, address: String, redirected_by: Option<String>, status: &Status) {
-        let (access, round) = (self.access, &mut self.round);
+        let access = self.access;
+        let round = &mut self.round;
         let leader = leader_of(status);
         let should_move_on = leader.is_some() || is_transient(status.code());
+
+        // A sticky client must not start its next call at this node.
         if should_move_on && let Some(mut last) = access.lock_last() {
             last.take_if(|(known, _)| *known == address);
         }
+
         if leader.is_some() {
             round.retry.record_redirect();
         } else {
             round.retry.record_error(status);
         }
+
         match leader {
             Some(leader) if round.redirects < REDIRECTS_MAX => {
                 round.redirects += 1;
@@ -561,6 +574,7 @@ impl<'a> Failover<'a> {
                 if is_unreachable {
                     access.record_unreachable(&address, why.clone());
                 }
+
                 round.any_reached |= !is_unreachable;
                 round.tried.push(FailedAttempt {
                     node: address,

@@ -4,6 +4,7 @@
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
+use leasehold_common::bytes::hex;
 use leasehold_common::exit::{ExitKind, Failure};
 use leasehold_config::PACKAGE_DIR;
 use leasehold_config::parser::Source;
@@ -25,6 +26,7 @@ impl Contexts {
             .map(PathBuf::from)
             .filter(|path| path.is_absolute());
         let dir = xdg.or_else(|| Some(std::env::home_dir()?.join(".config")));
+
         let no_home = || {
             Failure::other("cannot locate the directory for contexts; set HOME or XDG_CONFIG_HOME")
         };
@@ -69,6 +71,7 @@ impl Contexts {
             );
             return Err(Failure::usage(message));
         }
+
         Ok(file
             .read_link()
             .map(|target| file.with_file_name("").join(target))
@@ -82,12 +85,11 @@ impl Contexts {
         if !file.exists() {
             return Ok(None);
         }
+
         let source =
             Source::read(&file).map_err(|errors| Failure::new(ExitKind::Configuration, errors))?;
-        Ok(
-            Some(source.text.trim_start_matches('\u{feff}').trim().to_owned())
-                .filter(|name| !name.is_empty()),
-        )
+        let name = source.text.trim_start_matches('\u{feff}').trim();
+        Ok((!name.is_empty()).then(|| name.to_owned()))
     }
 
     /// Replaces the file atomically, so that a concurrent command sees either the old or the new context.
@@ -120,13 +122,12 @@ impl Contexts {
     }
 
     /// The directory for the profiles that `leasehold join` obtains from the cluster with this CA.
-    pub fn profile_dir(&self, [a, b, c, d, ..]: &[u8; 32]) -> PathBuf {
-        self.0
-            .join(format!("profiles/{a:02x}{b:02x}{c:02x}{d:02x}"))
+    pub fn profile_dir(&self, fingerprint: &[u8; 32]) -> PathBuf {
+        self.0.join(format!("profiles/{}", hex(&fingerprint[..4])))
     }
 
-    /// Returns the context that links to `profile`, adding it if necessary. A new one is selected unless that would
-    /// redirect the user's commands from another profile. A store machine's own does not count.
+    /// Returns the context that links to `profile`, adding it if necessary. A new context is selected only if the
+    /// user's commands use no profile yet, or only the one that `join` wrote for a store machine.
     pub fn adopt(&self, cluster: &str, profile: &Path) -> Result<String, Failure> {
         let names = self.names();
         if let Some(name) = names
@@ -135,6 +136,7 @@ impl Contexts {
         {
             return Ok(name.clone());
         }
+
         let numbered = (2..=names.len() + 1).map(|number| format!("{cluster}-{number}"));
         let name = std::iter::once(cluster.to_owned())
             .chain(numbered)

@@ -25,6 +25,7 @@ impl RetryState {
 
     /// Records an error response or a transport failure.
     pub(super) fn record_error(&mut self, status: &Status) {
+        // If no connection was made, the request was never sent and cannot have taken effect.
         let mut causes = std::iter::successors(status.source(), |cause| (*cause).source());
         if causes.any(|cause| cause.is::<ConnectError>()) {
             match causes.find_map(|cause| cause.downcast_ref()) {
@@ -36,6 +37,7 @@ impl RetryState {
             }
             return;
         }
+
         // Only local errors have a source. An interrupted RPC may have taken effect, and a refusal is final.
         let is_answer = status.source().is_none() && status.code() == Code::Unavailable;
         let reason = Unavailable::of(status);

@@ -21,6 +21,7 @@ pub async fn search(
             answer => answer.map(|response| response.map(Some)),
         },
     );
+
     match answer.await? {
         Some(answer) => Ok(answer),
         None => scan(access, request).await,
@@ -32,78 +33,99 @@ async fn scan(
     access: &StoreAccess,
     request: &v1::SearchRequest,
 ) -> Result<v1::SearchAnswer, AdminError> {
-    let (needle, stale) = (Needle::new(&request.text), request.stale);
-    let history_error = "the store runs an older release; use `leasehold history`".to_owned();
+    let needle = Needle::new(&request.text);
     let mut answer = v1::SearchAnswer {
-        history_error,
+        history_error: "the store runs an older release; use `leasehold history`".to_owned(),
         ..Default::default()
     };
-    let test = |prefixes: &[Prefix], link: &str, identifiers: Identifiers| {
-        if needle
-            .prefix()
-            .is_some_and(|wanted| prefixes.iter().any(|prefix| prefix.overlaps(wanted)))
-        {
-            return Some(Match::exact(Field::Address));
-        }
-        let hit = needle
-            .best_match(&identifiers)
-            .filter(|hit| request.partial || !hit.is_partial);
-        hit.or(link
-            .eq_ignore_ascii_case(needle.text())
-            .then_some(Match::exact(Field::Link)))
-    };
-    // Returns false once the limit is exceeded.
-    let mut add = |hit: Match, record| {
-        answer.more = answer.results.len() >= request.limit as usize;
-        if !answer.more {
-            let matched_by = hit.by.name().to_owned();
-            answer.results.push(v1::SearchResult {
-                record: Some(record),
-                matched_by,
-                partial: hit.is_partial,
-                matched_text: String::new(),
-            });
-        }
-        !answer.more
-    };
-    let (mut pages, mut has_room) = (
-        access.pages(&v1::ListLeasesRequest {
-            stale,
-            ..Default::default()
-        }),
-        true,
-    );
-    while has_room && let Some(page) = pages.next().await? {
-        has_room = page.leases.into_iter().all(|info| {
+
+    let mut pages = access.pages(&v1::ListLeasesRequest {
+        stale: request.stale,
+        ..Default::default()
+    });
+    while !answer.more
+        && let Some(page) = pages.next().await?
+    {
+        for info in page.leases {
             let prefix = info
                 .lease
                 .as_ref()
                 .and_then(|lease| convert::prefix(lease.prefix.as_ref()?).ok());
-            let hit = test(
+            let hit = find_match(
+                &needle,
+                request.partial,
                 prefix.as_slice(),
                 &info.link_name,
-                Identifiers::of_info(&info),
+                &Identifiers::of_info(&info),
             );
-            hit.is_none_or(|hit| add(hit, Record::Lease(info.into())))
-        });
+            if let Some(hit) = hit
+                && !add_result(&mut answer, request.limit, hit, Record::Lease(info.into()))
+            {
+                break;
+            }
+        }
     }
-    let visit = |info: v1::HostInfo| {
-        let host = info
-            .host
-            .as_ref()
-            .and_then(|host| Host::try_from(host).ok());
-        let hit =
-            host.and_then(|host| test(&host.fixed, host.key.link(), Identifiers::of_host(&host)));
-        hit.is_none_or(|hit| add(hit, Record::Host(info.into())))
+
+    let all_hosts = v1::ListHostsRequest {
+        stale: request.stale,
+        ..Default::default()
     };
-    hosts::for_each(
-        access,
-        v1::ListHostsRequest {
-            stale,
-            ..Default::default()
-        },
-        visit,
-    )
+    hosts::for_each(access, all_hosts, |info: v1::HostInfo| {
+        let Some(Ok(host)) = info.host.as_ref().map(Host::try_from) else {
+            return true;
+        };
+        let hit = find_match(
+            &needle,
+            request.partial,
+            &host.fixed,
+            host.key.link(),
+            &Identifiers::of_host(&host),
+        );
+        match hit {
+            Some(hit) => add_result(&mut answer, request.limit, hit, Record::Host(info.into())),
+            None => true,
+        }
+    })
     .await?;
     Ok(answer)
+}
+
+/// How a lease or host matches: by address, or else by an identifier, or else by the name of its link.
+fn find_match(
+    needle: &Needle,
+    allow_partial: bool,
+    prefixes: &[Prefix],
+    link: &str,
+    identifiers: &Identifiers,
+) -> Option<Match> {
+    if let Some(wanted) = needle.prefix()
+        && prefixes.iter().any(|prefix| prefix.overlaps(wanted))
+    {
+        return Some(Match::exact(Field::Address));
+    }
+
+    if let Some(hit) = needle.best_match(identifiers)
+        && (allow_partial || !hit.is_partial)
+    {
+        return Some(hit);
+    }
+
+    link.eq_ignore_ascii_case(needle.text())
+        .then_some(Match::exact(Field::Link))
+}
+
+/// Adds a result. If the answer is already full, marks it as incomplete instead and returns false.
+fn add_result(answer: &mut v1::SearchAnswer, limit: u32, hit: Match, record: Record) -> bool {
+    if answer.results.len() >= limit as usize {
+        answer.more = true;
+        return false;
+    }
+
+    answer.results.push(v1::SearchResult {
+        record: Some(record),
+        matched_by: hit.by.name().to_owned(),
+        partial: hit.is_partial,
+        matched_text: String::new(),
+    });
+    true
 }

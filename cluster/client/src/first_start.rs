@@ -46,12 +46,14 @@ impl FirstStart {
         )
     }
 
-    /// The file stays behind if the site is only ever used through copies of its profile. Those of release 0.3.0 have no
-    /// time limit, but no site started without using them.
+    /// Whether the file exists and has not expired. It has a time limit because it stays behind if the site is only
+    /// ever used through copies of its profile. Files from release 0.3.0 have no limit, but such a site could not start
+    /// without using its file.
     fn is_valid(&self) -> bool {
         let Ok(text) = fs::read_to_string(&self.0) else {
             return self.0.exists();
         };
+
         let until = text.lines().find_map(|line| line.strip_prefix(VALID_UNTIL));
         until.is_none_or(|time| {
             time.parse::<Timestamp>()
@@ -64,6 +66,7 @@ impl FirstStart {
         if !self.0.exists() {
             return Ok(false);
         }
+
         match fs::remove_file(&self.0)
             .and_then(|()| File::open(self.0.with_file_name("."))?.sync_all())
         {
@@ -83,9 +86,11 @@ impl FirstStart {
             let _ = self.remove();
             return Ok(());
         }
+
         let node =
             |address: &String| StoreAccess::new(vec![address.clone()], access.security().clone());
         let nodes: Vec<StoreAccess> = access.addresses().iter().map(node).collect();
+
         let bootstrap = progress::with_spinner("bootstrapping the cluster", self.bootstrap(&nodes));
         if runtime()?.block_on(bootstrap)? {
             output::eprint(
@@ -101,17 +106,22 @@ impl FirstStart {
             |all: &[v1::InspectAnswer]| all.len() == nodes.len() || all.iter().any(is_in_use);
         let problem = "cannot bootstrap the cluster until all store nodes are running";
         let found = inspect_until(nodes, is_settled, START_TIMEOUT, problem).await?;
+
+        // The site is not new, or the nodes will create the cluster themselves.
         if found.iter().any(is_in_use) || found.iter().all(|node| node.first_start) {
             // The nodes do not need the file, so its directory may be read-only.
             let _ = self.remove();
             let is_formed = |all: &[v1::InspectAnswer]| !all.iter().all(is_forming);
-            return inspect_until(nodes, is_formed, BOOTSTRAP_TIMEOUT, NOT_FORMED)
-                .await
-                .map(|_| false);
+            inspect_until(nodes, is_formed, BOOTSTRAP_TIMEOUT, NOT_FORMED).await?;
+            return Ok(false);
         }
+
+        // Only the command that removes the file may create a cluster, so that there is never a
+        // second one.
         if !self.remove()? {
             return Ok(false);
         }
+
         let members = found.iter().map(|n| v1::PlanMember {
             name: n.name.clone(),
             address: n.address.clone(),
@@ -123,6 +133,7 @@ impl FirstStart {
             members: members.collect(),
             restore: None,
         };
+
         for (node, found) in nodes.iter().zip(&found) {
             let request = v1::StartPlanRequest {
                 plan: Some(plan.clone()),
@@ -138,6 +149,7 @@ impl FirstStart {
                 ))
             })?;
         }
+
         let is_ready = |all: &[v1::InspectAnswer]| {
             let mut joined = all
                 .iter()
@@ -145,9 +157,8 @@ impl FirstStart {
                 .filter(|state| state.cluster_id == cluster_id);
             joined.clone().count() == nodes.len() && joined.any(|state| state.is_leader)
         };
-        inspect_until(nodes, is_ready, BOOTSTRAP_TIMEOUT, NOT_FORMED)
-            .await
-            .map(|_| true)
+        inspect_until(nodes, is_ready, BOOTSTRAP_TIMEOUT, NOT_FORMED).await?;
+        Ok(true)
     }
 }
 
@@ -175,7 +186,8 @@ async fn inspect_until(
 ) -> Result<Vec<v1::InspectAnswer>, Failure> {
     let started = Instant::now();
     loop {
-        let (mut found, mut lines) = (Vec::new(), vec![problem.to_owned()]);
+        let mut found = Vec::new();
+        let mut lines = vec![problem.to_owned()];
         for node in nodes {
             match node
                 .call_on(async |to| RecoveryClient::new(to).inspect(v1::InspectRequest {}).await)
@@ -190,6 +202,7 @@ async fn inspect_until(
                 Err(error) => return Err(error.into()),
             }
         }
+
         if is_done(&found) {
             return Ok(found);
         }

@@ -18,6 +18,7 @@ pub async fn fetch(
         Err(AdminError::NotFound { .. }) => v1::Network::default(),
         network => network?,
     };
+
     let cluster = Snapshot::fetch(access, stale).await?;
     Ok(Link::all(
         &network,

@@ -25,17 +25,19 @@ pub async fn add(
     if is_new {
         apply(access, version, new, format!("frontend {name} added"), warn).await?;
     }
+
     // A frontend stays drained when it is retired.
     let was_drained = set_draining(access, name, false).await?;
-    if !sessions(access)
-        .await?
+    let all = sessions(access).await?;
+    let is_up = all
         .iter()
-        .any(|session| session.name == name && session.current && session.live)
-    {
+        .any(|session| session.name == name && session.current && session.live);
+    if !is_up {
         warn(format!(
             "{name} is not up yet; it will start serving clients once it connects to the store"
         ));
     }
+
     Ok(match (is_new, was_drained) {
         (true, _) => (true, "added"),
         (false, true) => (true, "serves again"),
@@ -55,16 +57,18 @@ pub async fn is_added(
 
 /// Fails if the frontend cannot be retired. Returns false if it has been retired already.
 pub async fn check_retirement(access: &StoreAccess, name: &str) -> Result<bool, Failure> {
-    let ((_, old), all) = (fetch_active(access).await?, sessions(access).await?);
+    let (_, old) = fetch_active(access).await?;
+    let all = sessions(access).await?;
     let new = without_frontend(old.clone(), name, &all).map_err(refused)?;
     if new == old {
-        return match all.iter().any(|session| session.name == name) {
-            true => Ok(false),
-            false => Err(refused(format!(
-                "there is no frontend `{name}`; see `leasehold frontends`"
-            ))),
-        };
+        if all.iter().any(|session| session.name == name) {
+            return Ok(false);
+        }
+        return Err(refused(format!(
+            "there is no frontend `{name}`; see `leasehold frontends`"
+        )));
     }
+
     // The operator role may drain but not change the network, so check with a dry run before draining.
     let dry_run = v1::ApplyNetworkRequest {
         network: Some(new),
@@ -95,7 +99,8 @@ pub async fn remove_if_drained(
         && (own.ranges_granted > 0 || own.dirty_leases > 0)
     {
         if own.live || !allow_down {
-            let (ranges, dirty) = (own.ranges_granted, own.dirty_leases);
+            let ranges = own.ranges_granted;
+            let dirty = own.dirty_leases;
             return Ok(Some(format!(
                 "{name} still has {ranges} ranges and {dirty} unreported leases"
             )));
@@ -105,6 +110,7 @@ pub async fn remove_if_drained(
              then run `leasehold frontend remove {name} --i-made-sure`"
         ));
     }
+
     // A partner may have failed meanwhile.
     let (version, old) = fetch_active(access).await?;
     let new = without_frontend(old, name, &all).map_err(refused)?;
@@ -115,8 +121,8 @@ pub async fn remove_if_drained(
         format!("frontend {name} retired"),
         warn,
     )
-    .await
-    .map(|()| None)
+    .await?;
+    Ok(None)
 }
 
 /// Adds the frontend as the secondary of `relationships`. If none are given, adds it to `[auto]`, or else to every
@@ -144,6 +150,7 @@ fn with_frontend(
         }
         name.clone_into(&mut found.secondary);
     }
+
     if add_frontend(&mut network, name) {
         return Ok(network);
     }
@@ -159,20 +166,6 @@ fn without_frontend(
     name: &str,
     sessions: &[v1::FrontendInfo],
 ) -> Result<v1::Network, String> {
-    let links_of = |has_pool: &dyn Fn(&String) -> bool| -> Vec<&str> {
-        let own = network
-            .pools
-            .iter()
-            .filter(|pool| has_pool(&pool.name))
-            .map(|pool| &pool.link);
-        let with_pool: BTreeSet<&String> = network.pools.iter().map(|pool| &pool.link).collect();
-        let without_pool = network
-            .links
-            .iter()
-            .map(|link| &link.name)
-            .filter(|link| !with_pool.contains(link));
-        own.chain(without_pool).map(String::as_str).collect()
-    };
     for r in network
         .relationships
         .iter()
@@ -183,16 +176,17 @@ fn without_frontend(
             &subject,
             name,
             &[&r.primary, &r.secondary],
-            &links_of(&|pool| r.pools.contains(pool)),
+            &links_to_serve(&network, |pool| r.pools.contains(pool)),
             sessions,
         )?;
     }
+
     if let Some(auto) = network
         .auto
         .as_ref()
         .filter(|auto| auto.frontends.iter().any(|other| other == name))
     {
-        let links = links_of(&|pool| {
+        let links = links_to_serve(&network, |pool| {
             network
                 .relationships
                 .iter()
@@ -206,6 +200,7 @@ fn without_frontend(
             sessions,
         )?;
     }
+
     for relationship in &mut network.relationships {
         if relationship.primary == name {
             relationship.primary = std::mem::take(&mut relationship.secondary);
@@ -217,6 +212,24 @@ fn without_frontend(
         auto.frontends.retain(|other| other != name);
     }
     Ok(network)
+}
+
+/// The links of the pools that `has_pool` selects by name, and all links that have no pool.
+fn links_to_serve(network: &v1::Network, has_pool: impl Fn(&String) -> bool) -> Vec<&str> {
+    let mut links = Vec::new();
+    for pool in &network.pools {
+        if has_pool(&pool.name) {
+            links.push(pool.link.as_str());
+        }
+    }
+
+    let with_pool: BTreeSet<&String> = network.pools.iter().map(|pool| &pool.link).collect();
+    for link in &network.links {
+        if !with_pool.contains(&link.name) {
+            links.push(link.name.as_str());
+        }
+    }
+    links
 }
 
 /// Fails unless each link is served by one of `frontends` other than `leaving`.
@@ -238,20 +251,13 @@ fn require_server(
              another with `leasehold frontend add` first"
         ));
     }
-    let serves = |link: &str| {
-        let down = format!("{link}: ");
+
+    let is_served = |link: &str| {
         sessions
             .iter()
-            .filter(|session| others.contains(&session.name.as_str()))
-            .any(|session| {
-                let is_down = session
-                    .links_down
-                    .iter()
-                    .any(|entry| entry.starts_with(&down));
-                session.current && session.live && !session.draining && !is_down
-            })
+            .any(|session| others.contains(&session.name.as_str()) && is_serving(session, link))
     };
-    match links.iter().find(|link| !serves(link)) {
+    match links.iter().find(|link| !is_served(link)) {
         None => Ok(()),
         Some(link) => Err(format!(
             "link {link} would have no server: no other frontend of {subject} is serving it. Return {} to \
@@ -259,6 +265,16 @@ fn require_server(
             others.join(", ")
         )),
     }
+}
+
+fn is_serving(session: &v1::FrontendInfo, link: &str) -> bool {
+    // Each entry of `links_down` is `LINK: REASON`.
+    let start = format!("{link}: ");
+    let is_down = session
+        .links_down
+        .iter()
+        .any(|entry| entry.starts_with(&start));
+    session.current && session.live && !session.draining && !is_down
 }
 
 /// Returns the active version number and its configuration as if loaded from a file.
@@ -313,6 +329,7 @@ async fn apply(
             .await
     };
     let response = retry_during_election(apply).await?;
+
     for warning in response.warnings {
         warn(warning);
     }

@@ -24,6 +24,7 @@ impl Pages {
         let Some(request) = self.request.take() else {
             return Ok(None);
         };
+
         let selection = request.selection.clone().unwrap_or_default();
         let page = self.access.call(async |mut store| {
             // Use the streaming RPC for a single client, which has few leases and should not queue behind other
@@ -34,6 +35,7 @@ impl Pages {
                     answer => return answer,
                 }
             }
+
             // Release 0.2.0 ignores `mac`, so it is checked here too, before the limit.
             let mac = (!selection.mac.is_empty()).then(|| Needle::only(Field::Mac, &selection.mac));
             let limit = if mac.is_some() { 0 } else { selection.limit };
@@ -44,6 +46,7 @@ impl Pages {
                 })
                 .await?
                 .into_inner();
+
             let mut leases = Vec::new();
             while let Some(lease) = stream.message().await? {
                 if mac
@@ -60,6 +63,7 @@ impl Pages {
             }))
         });
         let page = page.await?;
+
         if !page.next_page_token.is_empty() {
             self.request = Some(v1::PageLeasesRequest {
                 page_token: page.next_page_token.clone(),
@@ -90,13 +94,18 @@ impl StoreAccess {
         &self,
         selection: &v1::ListLeasesRequest,
     ) -> Result<Vec<v1::LeaseInfo>, AdminError> {
-        let (mut pages, mut leases, mut is_retry) = (self.pages(selection), Vec::new(), false);
+        let mut pages = self.pages(selection);
+        let mut leases = Vec::new();
+        let mut is_retry = false;
+
         loop {
             match pages.next().await {
                 Ok(Some(page)) => leases.extend(page.leases),
                 Ok(None) => return Ok(leases),
                 Err(_) if !is_retry && !leases.is_empty() => {
-                    (pages, leases, is_retry) = (self.pages(selection), Vec::new(), true)
+                    pages = self.pages(selection);
+                    leases.clear();
+                    is_retry = true;
                 }
                 Err(error) => return Err(error),
             }

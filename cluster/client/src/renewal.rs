@@ -16,6 +16,7 @@ use rustls_pki_types::CertificateRevocationListDer;
 use rustls_pki_types::pem::PemObject;
 use tonic::Status;
 use tonic::transport::Channel;
+use x509_parser::num_bigint::BigUint;
 use x509_parser::prelude::{CertificateRevocationList, FromDer};
 
 use super::access::{CALL_TIMEOUT, StoreAccess};
@@ -52,6 +53,7 @@ pub fn keep_renewed(access: StoreAccess, report: fn(&str)) {
                 reported = problem;
             }
         });
+
     if let Err(error) = spawned {
         report(&format!(
             "cannot start the thread that renews the certificate: {error}"
@@ -59,6 +61,7 @@ pub fn keep_renewed(access: StoreAccess, report: fn(&str)) {
     }
 }
 
+/// The time until the next poll. An overdue renewal is retried often enough for many attempts before expiry.
 fn pause(material: &Material) -> Duration {
     let now = jiff::Timestamp::now().as_second();
     let secs = match material.renew_at_unix_secs() {
@@ -75,6 +78,7 @@ fn refresh(access: &StoreAccess, routine_timeout: Duration) -> Result<(), String
     else {
         return Ok(());
     };
+
     let renew_at = material.renew_at_unix_secs();
     let is_due = renew_at.is_some_and(|due| due <= jiff::Timestamp::now().as_second());
     let timeout = if is_due {
@@ -121,7 +125,8 @@ async fn request(
     Ok(response.into_inner())
 }
 
-/// The CAs of an offline certificate are left to the operator.
+/// Saves the member list, CAs and certificate of a response. If the store does not renew the certificate, its CAs are
+/// left to the operator.
 fn save(files: &TlsFiles, is_renewing: bool, response: v1::RenewAnswer) -> Result<(), String> {
     let v1::ClusterFiles {
         ca,
@@ -132,6 +137,7 @@ fn save(files: &TlsFiles, is_renewing: bool, response: v1::RenewAnswer) -> Resul
         &files.cert,
         nodes.into_iter().map(|node| node.address).collect(),
     );
+
     // A node that is behind in a rotation sends CAs that do not cover this certificate. They are ignored.
     if is_renewing
         && install(files, &files.ca, &ca, |files, ca| files.ca = ca).is_ok()
@@ -140,6 +146,7 @@ fn save(files: &TlsFiles, is_renewing: bool, response: v1::RenewAnswer) -> Resul
     {
         let _ = install(files, path, &crl, |files, crl| files.crl = Some(crl));
     }
+
     install(files, &files.cert, &response.certificate, |files, cert| {
         files.cert = cert
     })?;
@@ -160,6 +167,7 @@ fn install(
     if text.is_empty() || fs::read(path).is_ok_and(|old| old == text.as_bytes()) {
         return Ok(());
     }
+
     let failed = |error: std::io::Error| {
         format!(
             "cannot write to the directory of {}: {}",
@@ -167,28 +175,33 @@ fn install(
             error.kind()
         )
     };
+
     let trial = tempfile::NamedTempFile::new_in(path.with_file_name(".")).map_err(failed)?;
     fs::write(&trial, text).map_err(failed)?;
     let mut changed = files.clone();
     substitute(&mut changed, trial.path().to_owned());
     Material::load(&changed).map_err(|error| error.to_string())?;
+
     files::replace(path, text).map_err(failed)
 }
 
 /// Whether any list in `offered` is older than the same CA's list in `current`.
 fn is_older(offered: &[u8], current: &[u8]) -> bool {
-    let [offered, current] = [offered, current].map(|pem| {
-        let numbers = CertificateRevocationListDer::pem_slice_iter(pem)
-            .map_while(Result::ok)
-            .filter_map(|der| {
-                let (_, list) = CertificateRevocationList::from_der(&der).ok()?;
-                Some((list.issuer().to_string(), list.crl_number().cloned()))
-            });
-        numbers.collect::<Vec<_>>()
-    });
-    offered.iter().any(|(ca, number)| {
+    let current = crl_numbers(current);
+    crl_numbers(offered).iter().any(|(ca, number)| {
         current
             .iter()
             .any(|(other, newest)| ca == other && number < newest)
     })
+}
+
+/// The issuer and number of each revocation list in a PEM file.
+fn crl_numbers(pem: &[u8]) -> Vec<(String, Option<BigUint>)> {
+    let mut numbers = Vec::new();
+    for der in CertificateRevocationListDer::pem_slice_iter(pem).map_while(Result::ok) {
+        if let Ok((_, list)) = CertificateRevocationList::from_der(&der) {
+            numbers.push((list.issuer().to_string(), list.crl_number().cloned()));
+        }
+    }
+    numbers
 }

@@ -28,12 +28,14 @@ impl FromStr for LinkLayer {
 
 /// Parses a complete MAC address, since a truncated one would silently match nothing.
 pub fn parse_mac(text: &str) -> Result<LinkLayer, String> {
-    Some(text.parse::<LinkLayer>()?)
-        .filter(|mac| mac.0.len() >= 6)
-        .ok_or_else(|| {
+    let mac: LinkLayer = text.parse()?;
+    if mac.0.len() < 6 {
+        return Err(
             "a MAC address has six bytes; to search for a part, use `leasehold find --partial`"
-                .to_owned()
-        })
+                .to_owned(),
+        );
+    }
+    Ok(mac)
 }
 
 /// Parses a DUID. Also accepts Kea's log format, `duid=[00:01:…]`.

@@ -8,6 +8,8 @@ use leasehold_store_formats::lease::mac_text;
 use schemars::JsonSchema;
 use serde::Serialize;
 
+use crate::view::non_empty;
+
 /// A client that asked for a lease, did not get it, and has not been served since.
 #[derive(Serialize, JsonSchema)]
 pub struct UnservedClient {
@@ -110,10 +112,6 @@ impl UnservedClient {
             partial: client.partial,
         }
     }
-}
-
-fn non_empty(text: &str) -> Option<String> {
-    (!text.is_empty()).then(|| text.to_owned())
 }
 
 fn explanation(client: &v1::UnservedClient, view: &ClientView, lacks: &str) -> String {

@@ -82,37 +82,43 @@ impl<P: Chunk> Watcher<P> {
     /// Fails like [`StoreAccess::call`]. If the store was unreachable or unavailable, calling again resumes without
     /// loss.
     pub async fn next(&mut self) -> Result<P, AdminError> {
-        let mut chunk = None;
-        if let Some(stream) = &mut self.stream {
-            chunk = timeout(IDLE_TIMEOUT, stream.message())
-                .await
-                .ok()
-                .and_then(Result::ok)
-                .flatten();
-        }
-        let chunk = match chunk {
+        let chunk = match self.next_on_stream().await {
             Some(chunk) => chunk,
-            None => {
-                self.stream = None;
-                let after = self.after;
-                let opened = self.access.call(async |store| {
-                    let timed_out =
-                        || Status::deadline_exceeded("timed out waiting for a response");
-                    let first = async {
-                        let mut stream = P::watch(store, after).await?.into_inner();
-                        let chunk = stream.message().await?.ok_or_else(timed_out)?;
-                        Ok::<_, Status>(Response::new((chunk, stream)))
-                    };
-                    timeout(IDLE_TIMEOUT, first)
-                        .await
-                        .map_err(|_| timed_out())?
-                });
-                let (chunk, stream) = opened.await?;
-                self.stream = Some(stream);
-                chunk
-            }
+            None => self.reopen().await?,
         };
         self.after = chunk.position();
+        Ok(chunk)
+    }
+
+    /// `None` if there is no stream, or if it has ended, failed or gone silent.
+    async fn next_on_stream(&mut self) -> Option<P> {
+        let stream = self.stream.as_mut()?;
+        match timeout(IDLE_TIMEOUT, stream.message()).await {
+            Ok(Ok(chunk)) => chunk,
+            _ => None,
+        }
+    }
+
+    /// Opens a new stream at the last position, and returns its first chunk.
+    async fn reopen(&mut self) -> Result<P, AdminError> {
+        self.stream = None;
+
+        // The first chunk is read as part of the call, so that a node that sends nothing causes a failover.
+        let after = self.after;
+        let opened = self.access.call(async |store| {
+            let timed_out = || Status::deadline_exceeded("timed out waiting for a response");
+            let first = async {
+                let mut stream = P::watch(store, after).await?.into_inner();
+                let chunk = stream.message().await?.ok_or_else(timed_out)?;
+                Ok::<_, Status>(Response::new((chunk, stream)))
+            };
+            timeout(IDLE_TIMEOUT, first)
+                .await
+                .map_err(|_| timed_out())?
+        });
+        let (chunk, stream) = opened.await?;
+
+        self.stream = Some(stream);
         Ok(chunk)
     }
 }

@@ -68,16 +68,16 @@ impl Finding {
 /// Puts formatted findings under their headings. Those that need action come last, where they stay on the screen;
 /// `all_clear` takes their place if there are none.
 pub fn sections(information: &[String], actions: &[String], all_clear: &str) -> String {
-    let section = |heading: &str, findings: &[String]| {
-        (!findings.is_empty()).then(|| format!("{heading}:\n\n{}", findings.join("\n\n")))
-    };
-    let last = section("Needs action", actions).unwrap_or_else(|| all_clear.to_owned());
-    Vec::from_iter(
-        section("For information", information)
-            .into_iter()
-            .chain([last]),
-    )
-    .join("\n\n")
+    let mut parts = Vec::new();
+    if !information.is_empty() {
+        parts.push(format!("For information:\n\n{}", information.join("\n\n")));
+    }
+    if actions.is_empty() {
+        parts.push(all_clear.to_owned());
+    } else {
+        parts.push(format!("Needs action:\n\n{}", actions.join("\n\n")));
+    }
+    parts.join("\n\n")
 }
 
 /// Collects the results of the rules.
@@ -92,33 +92,31 @@ impl Problems {
         self.details.entry(code).or_default().push(text.into());
     }
 
-    /// Adds a line before the code's general remedy, in case it has a finding.
+    /// Adds a line before the code's general remedy. It is shown only if there is a problem with that code.
     pub(super) fn advise(&mut self, code: Code, advice: String) {
         self.advice.entry(code).or_default().insert(advice);
     }
 
-    pub(super) fn grouped(self) -> Vec<Finding> {
-        let finding = |(code, details): (Code, Vec<String>)| {
+    pub(super) fn grouped(mut self) -> Vec<Finding> {
+        let mut findings = Vec::new();
+        for (code, details) in self.details {
             let problem = match details.as_slice() {
                 [only] => only.clone(),
                 all => format!("{} {}", all.len(), code.plural()),
             };
-            let advice = self
-                .advice
-                .get(&code)
-                .into_iter()
-                .flatten()
-                .map(String::as_str);
-            let remedy = Vec::from_iter(advice.chain([code.remedy()])).join("\n");
-            Finding {
+
+            let mut remedies = Vec::from_iter(self.advice.remove(&code).unwrap_or_default());
+            remedies.push(code.remedy().to_owned());
+
+            findings.push(Finding {
                 code,
                 severity: code.severity(),
                 check: code.check(),
                 problem,
                 details,
-                remedy,
-            }
-        };
-        self.details.into_iter().map(finding).collect()
+                remedy: remedies.join("\n"),
+            });
+        }
+        findings
     }
 }

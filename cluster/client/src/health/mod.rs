@@ -23,6 +23,7 @@ pub use snapshot::Snapshot;
 pub fn assess(cluster: &Snapshot) -> Vec<Finding> {
     let mut problems = Problems::default();
     let status = &cluster.status;
+
     for warning in Warning::received(&status.coded_warnings, &status.warnings) {
         // The rules below report these in more detail.
         if !matches!(
@@ -32,19 +33,23 @@ pub fn assess(cluster: &Snapshot) -> Vec<Finding> {
             problems.add(warning.code().into(), warning.text);
         }
     }
+
     for warning in &cluster.profile {
         problems.add(
             warning.code().into(),
             format!("this profile: {}", warning.text),
         );
     }
+
     processes::quorum(cluster, &mut problems);
     processes::clocks(cluster, &mut problems);
     processes::trust(status, &mut problems);
+
     // After data loss, the usual remedies would destroy the frontends' copy of the leases.
     if !status.leader.is_empty() && status.data_loss.is_empty() {
         service::frontends(cluster, &mut problems);
         service::pools(cluster, &mut problems);
     }
+
     problems.grouped()
 }

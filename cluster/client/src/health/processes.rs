@@ -19,11 +19,14 @@ pub(super) fn quorum(cluster: &Snapshot, problems: &mut Problems) {
             .map(|node| node.name.as_str()),
     );
     let all = cluster.voters().count();
-    let (up, quorum) = (all - down.len(), all / 2 + 1);
+    let up = all - down.len();
+    let quorum = all / 2 + 1;
+
     let mut count = format!("{up} of {all} store nodes are up");
     if !down.is_empty() {
         count += &format!(" (unreachable: {})", down.join(", "));
     }
+
     let (code, text) = match up.checked_sub(quorum) {
         None if all > 0 => (
             Code::NoLeader,
@@ -64,26 +67,17 @@ fn is_store(process: &v1::HeardProcess) -> bool {
 
 /// Compares each clock with the median, so that one wrong clock does not implicate the others.
 pub(super) fn clocks(cluster: &Snapshot, problems: &mut Problems) {
-    let clocks = cluster.clocks.clone().unwrap_or_else(|| {
-        // A frontend that hangs stays connected for a while, and its last report ages.
-        let is_heard = |name: &str| {
-            cluster
-                .frontends
-                .iter()
-                .any(|f| f.name == name && f.heard == Some(true))
-        };
-        reports(&cluster.status)
-            .filter(|(process, info)| {
-                info.unix_ms > 0 && (is_store(process) || is_heard(&process.name))
-            })
-            .map(|(process, info)| (process.name.clone(), i128::from(info.unix_ms)))
-            .collect()
-    });
+    let clocks = cluster
+        .clocks
+        .clone()
+        .unwrap_or_else(|| reported_clocks(cluster));
+
     let mut times = Vec::from_iter(clocks.iter().map(|(_, time)| *time));
     times.sort_unstable();
     let Some(&median) = times.get(times.len() / 2) else {
         return;
     };
+
     let agreeing = times
         .iter()
         .filter(|time| time.abs_diff(median) <= CLOCK_SKEW_MAX_MS.into())
@@ -95,13 +89,12 @@ pub(super) fn clocks(cluster: &Snapshot, problems: &mut Problems) {
         }
         _ => "most others".to_owned(),
     };
+
     for (name, time) in clocks {
         let skew_ms = u64::try_from(time.abs_diff(median)).unwrap_or(u64::MAX);
         if skew_ms > CLOCK_SKEW_MAX_MS {
-            let (skew, side) = (
-                format_millis(skew_ms),
-                if time > median { "ahead of" } else { "behind" },
-            );
+            let skew = format_millis(skew_ms);
+            let side = if time > median { "ahead of" } else { "behind" };
             problems.add(
                 Code::ClockWrong,
                 format!("the clock of {name} is {skew} {side} {others}"),
@@ -110,12 +103,30 @@ pub(super) fn clocks(cluster: &Snapshot, problems: &mut Problems) {
     }
 }
 
+/// Each process's name, and the Unix time in milliseconds that it last reported.
+fn reported_clocks(cluster: &Snapshot) -> Vec<(String, i128)> {
+    let mut clocks = Vec::new();
+    for (process, info) in reports(&cluster.status) {
+        // A frontend that hangs stays connected for a while, and its last report ages.
+        let is_heard = cluster
+            .frontends
+            .iter()
+            .any(|f| f.name == process.name && f.heard == Some(true));
+        if info.unix_ms > 0 && (is_store(process) || is_heard) {
+            clocks.push((process.name.clone(), i128::from(info.unix_ms)));
+        }
+    }
+    clocks
+}
+
 /// Checks that each process trusts all its potential peers. Between followers, a mismatch would otherwise surface
 /// only after an election.
 pub(super) fn trust(status: &v1::StatusAnswer, problems: &mut Problems) {
     let known = || reports(status).filter(|(_, info)| !info.authority.is_empty());
     for (process, info) in known() {
         let name = &process.name;
+
+        // Frontends connect only to store nodes, so they need not trust each other.
         let refused = known().filter(|(other, other_info)| {
             (is_store(process) || is_store(other)) && !info.trusted.contains(&other_info.authority)
         });
@@ -126,6 +137,7 @@ pub(super) fn trust(status: &v1::StatusAnswer, problems: &mut Problems) {
                 format!("{name} does not trust the CA of {refused}"),
             );
         }
+
         // After a rotation, the old CA key would still grant access to such a node.
         let unused = info
             .trusted

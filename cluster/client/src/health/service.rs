@@ -11,18 +11,17 @@ use super::finding::Problems;
 use super::snapshot::Snapshot;
 use crate::model::{count, in_use};
 
-pub(super) fn frontends(
-    Snapshot {
+pub(super) fn frontends(cluster: &Snapshot, problems: &mut Problems) {
+    let Snapshot {
         status, frontends, ..
-    }: &Snapshot,
-    problems: &mut Problems,
-) {
+    } = cluster;
     if status.network_version == 0 {
         problems.add(Code::NoNetwork, "there is no network configuration");
     }
     if status.grants_held_until_ms > status.cluster_time_ms {
         problems.add(Code::RestoreHold, "new clients are on hold after a restore");
     }
+
     // RECOVER is transient, and UNKNOWN only means that this node is not the leader.
     for r in status
         .relationships
@@ -41,12 +40,14 @@ pub(super) fn frontends(
                     .iter()
                     .any(|session| session.name == **name && session.draining)
             });
+
         let is_planned = !drained.is_empty() && others.iter().all(|(_, is_live)| *is_live);
         let code = if is_planned {
             Code::FrontendDrained
         } else {
             Code::FrontendDown
         };
+
         problems.add(code, format!("{} is {}: {}", r.name, r.state, r.reason));
         for (name, _) in drained {
             problems.advise(
@@ -159,6 +160,7 @@ pub(super) fn pools(cluster: &Snapshot, problems: &mut Problems) {
             problems,
         );
     }
+
     // An operator can shorten the wait only for these sessions.
     for session in cluster
         .frontends
@@ -221,6 +223,7 @@ fn closed_ranges(pool: &v1::PoolInfo, group: Capacity, now_ms: u64, problems: &m
         ),
         _ => (Code::RangesClosed, format!("for up to {wait}")),
     };
+
     let share = match percent(count(&pool.closed), pool) {
         0 => "less than 1".to_owned(),
         share => share.to_string(),
@@ -236,8 +239,8 @@ fn closed_ranges(pool: &v1::PoolInfo, group: Capacity, now_ms: u64, problems: &m
 
 /// Whether a pool that is not nearly full has little room outside its closed ranges.
 fn is_blocked(pool: &v1::PoolInfo) -> bool {
-    // The store counts reserves only in small pools. Ranges that are not granted may be full of leases, which shows
-    // as a reserve that is not refilled.
+    // The store reports the frontends' reserves only for small pools. Ranges that are not granted may be full of
+    // leases, so an empty reserve means that nothing is left, whatever `free` says.
     let left = match pool
         .shares
         .iter()
@@ -248,6 +251,7 @@ fn is_blocked(pool: &v1::PoolInfo) -> bool {
         Some(reserve) => count(&pool.free).saturating_add(reserve.into()),
         None => count(&pool.slots).saturating_sub(count(&pool.closed)),
     };
+
     let at_least = available(pool).saturating_sub(count(&pool.closed));
     is_low(left.max(at_least), pool) && !is_low(available(pool), pool)
 }

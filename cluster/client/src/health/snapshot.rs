@@ -22,12 +22,15 @@ impl Snapshot {
         let status = access
             .call(async |mut store| store.status(v1::StatusRequest { stale }).await)
             .await?;
+
+        // Without a leader, only stale reads can succeed.
         let stale = stale || status.leader.is_empty();
         let request = v1::ListStoreNodesRequest { stale };
         let nodes = access
             .call(async |mut store| store.list_store_nodes(request).await)
             .await?
             .nodes;
+
         let request = v1::ListFrontendsRequest {
             stale,
             latest: false,
@@ -36,11 +39,13 @@ impl Snapshot {
             .call(async |mut store| store.list_frontends(request).await)
             .await?
             .frontends;
+
         let request = v1::ListPoolsRequest { stale };
         let pools = access
             .call(async |mut store| store.list_pools(request).await)
             .await?
             .pools;
+
         Ok(Self {
             status,
             nodes,

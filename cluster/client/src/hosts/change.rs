@@ -73,6 +73,7 @@ impl Changes {
         response: v1::ChangeHostsAnswer,
     ) -> Vec<(T, String)> {
         self.waiting.extend(response.waiting);
+
         let mut refused = Vec::new();
         for (item, result) in items.into_iter().zip(response.results) {
             match result.change() {
@@ -118,10 +119,12 @@ impl Changes {
             .filter(|(count, _)| *count > 0)
             .map(|(count, what)| format!("{count} {what}"))
             .collect();
+
         let subject = self
             .host
             .as_ref()
             .map_or_else(|| "Hosts".to_owned(), |name| format!("Host {name}"));
+
         match &self.waits {
             _ if counts.is_empty() => "The file contains no host reservations.".to_owned(),
             Some(waits) if self.accepted() > 0 => {

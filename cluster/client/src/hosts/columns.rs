@@ -164,10 +164,12 @@ pub(super) struct Header {
 
 /// Each of the first lines split by each possible separator, as (offset, separator, cells).
 pub(super) fn first_rows(text: &str) -> impl Iterator<Item = (usize, u8, StringRecord)> {
+    // A first line such as `sep=;` names the separator.
     let named = text.trim_start_matches('"').as_bytes().get(..5);
     let named =
         named.filter(|start| start[..4].eq_ignore_ascii_case(b"sep=") && start[4].is_ascii());
     let separators = named.map_or(&b",;\t|"[..], |start| &start[4..]);
+
     let starts = std::iter::once(0)
         .chain(text.match_indices('\n').map(|(at, _)| at + 1))
         .take(LINES_MAX);
@@ -205,16 +207,56 @@ fn meaning(title: &str, tool: Option<Tool>) -> Option<(&'static str, usize)> {
             Some((*key, titles.split(' ').position(|known| known == title)?))
         })
     };
+
     // NetBox and phpIPAM keep DUIDs in custom fields.
     let custom = || {
         let (key, _) = find(title.strip_prefix("cf").or(title.strip_prefix("custom"))?)?;
         matches!(key, "duid" | "link_layer" | "iaid").then_some((key, usize::MAX))
     };
+
     if title.is_empty() {
         None
     } else {
         find(title).or_else(custom)
     }
+}
+
+/// The tool whose export has these normalised titles.
+fn detect_tool(titles: &[String]) -> Option<Tool> {
+    let has = |title: &str| titles.iter().any(|other| other == title);
+    SIGNATURES
+        .iter()
+        .find(|(_, sets)| sets.iter().any(|set| set.split(' ').all(has)))
+        .map(|(tool, _)| *tool)
+}
+
+/// The key of each column. Of several columns for one key, only those with the best-ranked title get it.
+fn assign_keys(titles: &[String], tool: Option<Tool>) -> Vec<Option<&'static str>> {
+    let mut meanings = Vec::new();
+    for title in titles {
+        // phpIPAM's `device` is the switch to which the host is connected.
+        let is_switch = tool == Some(Tool::PhpIpam) && title == "device";
+        meanings.push(if is_switch {
+            None
+        } else {
+            meaning(title, tool)
+        });
+    }
+
+    let mut best_ranks = BTreeMap::<&str, usize>::new();
+    for &(key, rank) in meanings.iter().flatten() {
+        let best = best_ranks.entry(key).or_insert(rank);
+        *best = rank.min(*best);
+    }
+
+    let mut keys = Vec::new();
+    for found in meanings {
+        keys.push(match found {
+            Some((key, rank)) if best_ranks[key] == rank => Some(key),
+            _ => None,
+        });
+    }
+    keys
 }
 
 impl Header {
@@ -239,6 +281,7 @@ impl Header {
                 "no header found; expected a row of column names near the top, such as `name,mac,address`, \
                  that includes `duid`, `mac`, `interface_id`, `remote_id` or `subscriber_id`",
             )?;
+
         let is_duplicate = |key: &str| {
             header
                 .keys
@@ -267,37 +310,9 @@ impl Header {
 
     pub(super) fn new(record: &StringRecord) -> Self {
         let titles: Vec<String> = record.iter().map(normalize).collect();
-        let has = |title: &str| titles.iter().any(|other| other == title);
-        let tool = SIGNATURES
-            .iter()
-            .find(|(_, sets)| sets.iter().any(|set| set.split(' ').all(has)));
-        let tool = tool.map(|(tool, _)| *tool);
-        // phpIPAM's `device` is the switch to which the host is connected.
-        let is_switch = |title: &str| tool == Some(Tool::PhpIpam) && title == "device";
-        let meanings: Vec<_> = titles
-            .iter()
-            .map(|title| {
-                if is_switch(title) {
-                    None
-                } else {
-                    meaning(title, tool)
-                }
-            })
-            .collect();
-        let mut best = BTreeMap::new();
-        for &(key, rank) in meanings.iter().flatten() {
-            best.entry(key)
-                .and_modify(|best| *best = rank.min(*best))
-                .or_insert(rank);
-        }
-        let keys: Vec<_> = meanings
-            .iter()
-            .map(|meaning| {
-                meaning
-                    .filter(|(key, rank)| best[key] == *rank)
-                    .map(|(key, _)| key)
-            })
-            .collect();
+        let tool = detect_tool(&titles);
+        let keys = assign_keys(&titles, tool);
+
         let is_guess = |title: &str| {
             tool != Some(Tool::Infoblox) && AMBIGUOUS.split(' ').any(|known| known == title)
         };
@@ -307,7 +322,10 @@ impl Header {
             .filter(|(_, title)| is_guess(title))
             .filter_map(|(key, _)| *key)
             .collect();
-        let has_address_column = best.contains_key("addresses") || best.contains_key("prefixes");
+
+        // A file that has an address column may also have columns for the subnet, gateway and so on.
+        let has_address_column =
+            keys.contains(&Some("addresses")) || keys.contains(&Some("prefixes"));
         let has_word =
             |at: usize, words: &[&str]| words.iter().any(|word| titles[at].contains(word));
         let is_non_host =
@@ -315,6 +333,7 @@ impl Header {
         let unexplained = (0..keys.len())
             .filter(|at| keys[*at].is_none() && !is_non_host(*at))
             .collect();
+
         Self {
             titles: record.iter().map(str::to_owned).collect(),
             keys,
@@ -336,6 +355,7 @@ impl Header {
                 .parse::<std::net::Ipv6Addr>()
                 .is_ok_and(|address| !address.is_unicast_link_local())
         };
+
         let mut columns = self.unexplained.iter().take_while(|at| **at < row.len());
         columns
             .find(|at| is_address(&row[**at]))
@@ -358,6 +378,7 @@ impl Header {
                 && cells.len() > 1
                 && self.keys.iter().zip(&cells).any(identifies_client)
         };
+
         let line = above.lines().position(is_host)? + 1;
         Some(format!(
             "ignoring line {line} above the header; if it is a reservation, move the header to the top"
@@ -371,7 +392,9 @@ impl Header {
             .map(|(key, _)| *key)
             .filter(|key| !self.keys.contains(&Some(key)));
         let missing: Vec<&str> = missing.collect();
-        let (mut warnings, mut others) = (Vec::new(), Vec::new());
+
+        let mut warnings = Vec::new();
+        let mut others = Vec::new();
         let columns = self.titles.iter().map(|title| title.trim()).zip(&self.keys);
         for (title, _) in columns.filter(|(title, key)| key.is_none() && !title.is_empty()) {
             match did_you_mean(&normalize(title), missing.iter().copied()).as_str() {
@@ -379,6 +402,7 @@ impl Header {
                 hint => warnings.push(format!("ignoring column `{title}`{hint}")),
             }
         }
+
         if !others.is_empty() {
             let noun = if others.len() == 1 {
                 "column"

@@ -1,5 +1,6 @@
 //! Reads hosts from CSV or JSON and writes them as CSV, tolerating the quirks of spreadsheets and hand-written files.
 
+use std::collections::hash_map::Entry;
 use std::collections::{BTreeMap, HashMap};
 use std::fs::File;
 use std::io::{self, Read};
@@ -36,7 +37,9 @@ pub fn read(path: &Path) -> Result<(String, bool), String> {
     } else {
         File::open(path).and_then(|mut file| read_all(&mut file))
     };
-    if read.map_err(|error| format!("cannot read the file: {error}"))? as u64 > BYTES_MAX {
+
+    let len = read.map_err(|error| format!("cannot read the file: {error}"))?;
+    if len as u64 > BYTES_MAX {
         return Err(format!(
             "the file exceeds {} MiB; split it and import each part",
             BYTES_MAX >> 20
@@ -76,7 +79,7 @@ pub(super) struct HostReader<'t> {
     pub(super) open_line: Option<usize>,
     /// The line of the first row that was skipped and has fewer cells than the header.
     pub(super) short_line: Option<usize>,
-    /// The same for the latest row, even if it has a single cell, as an exporter's error message does.
+    /// Like `short_line`, but for the latest row, even if it has a single cell like an exporter's error message.
     pub(super) last_short_line: Option<usize>,
     /// See [`Row::open_columns`].
     open_columns: Vec<Option<&'static str>>,
@@ -89,6 +92,7 @@ impl<'t> HostReader<'t> {
         let guess = is_guessed
             .then(|| "the file is not valid Unicode; reading it as Windows-1252".to_owned());
         rows.warnings.about_file(guess);
+
         let objects = json::Objects::find(text)?;
         let (at, separator, layout) = if objects.is_some() {
             (
@@ -111,6 +115,7 @@ impl<'t> HostReader<'t> {
         if objects.is_none() {
             leftovers.add_unread(&text[..at]);
         }
+
         Ok(Self {
             leftovers,
             open_line: None,
@@ -189,6 +194,8 @@ impl<'t> HostReader<'t> {
                 }
             }
         }
+
+        // Merged rows are complete only at the end of the file.
         while let Some(mut row) = self.merger.as_mut()?.rows.pop_front() {
             match self.correct_names(&mut row) {
                 Err(why) => return Some((row, Some(why))),
@@ -198,6 +205,7 @@ impl<'t> HostReader<'t> {
         None
     }
 
+    /// The next row, and whether it holds a host: `Ok(false)` is a blank row, a comment or a header.
     fn read_row(&mut self, notation: &mut HostNotation) -> Option<(Row, Result<bool, Omission>)> {
         let mut host = Box::<v1::Host>::default();
         let text;
@@ -205,28 +213,8 @@ impl<'t> HostReader<'t> {
             let (line, object) = objects.next()?;
             text = object;
             self.rows.warnings.line = line;
-            json::row(object).and_then(|(titles, cells)| {
-                // Most objects have the keys of the previous one.
-                let header = match self.object_header.take() {
-                    Some(header) if titles == header.titles => header,
-                    _ => {
-                        let header = Header::new(&titles);
-                        if self.rows.warnings.has_room() {
-                            self.rows.warnings.about_file(header.ignored());
-                        }
-                        self.has_own_name = header.has_own_name();
-                        header
-                    }
-                };
-                self.rows
-                    .fill(
-                        &mut host,
-                        self.object_header.insert(header),
-                        &cells,
-                        notation,
-                    )
-                    .map(|()| true)
-            })
+            self.fill_from_object(&mut host, object, notation)
+                .map(|()| true)
         } else {
             let raw = self.records.read(&mut self.record)?;
             self.rows.warnings.line = self.records.line;
@@ -238,7 +226,8 @@ impl<'t> HostReader<'t> {
                 .and_then(|raw| self.fill(&mut host, raw, notation))
         };
 
-        // Stray quotation marks can hide rows in a cell.
+        // A sync searches the text that did not become a host before it removes anything. That includes cells with
+        // line breaks, because stray quotation marks can hide rows in them.
         let has_line_breaks = self.objects.is_none() && text.trim_end().contains('\n');
         match read {
             Ok(true) if !has_line_breaks => {}
@@ -249,6 +238,7 @@ impl<'t> HostReader<'t> {
                 self.leftovers.add_unread(&host.name);
             }
         }
+
         Some((
             Row {
                 line: Some(self.rows.warnings.line),
@@ -257,6 +247,32 @@ impl<'t> HostReader<'t> {
             },
             read,
         ))
+    }
+
+    /// Reads one object of a JSON file.
+    fn fill_from_object(
+        &mut self,
+        host: &mut v1::Host,
+        object: &str,
+        notation: &mut HostNotation,
+    ) -> Result<(), Omission> {
+        let (titles, cells) = json::row(object)?;
+
+        // Most objects have the keys of the previous one.
+        let header = match self.object_header.take() {
+            Some(header) if titles == header.titles => header,
+            _ => {
+                let header = Header::new(&titles);
+                if self.rows.warnings.has_room() {
+                    self.rows.warnings.about_file(header.ignored());
+                }
+                self.has_own_name = header.has_own_name();
+                header
+            }
+        };
+
+        let header = self.object_header.insert(header);
+        self.rows.fill(host, header, &cells, notation)
     }
 
     /// Reads the current record, whose text is `raw`. Returns `false` for a blank row, a comment or a header.
@@ -275,9 +291,10 @@ impl<'t> HostReader<'t> {
         let is_comment = raw.starts_with('#');
         let is_header =
             matches!(&self.layout, Layout::Table(header) if header.is_repeated_by(record));
-        if filled == 0 || is_header || is_comment && filled == 1 {
+        if filled == 0 || is_header || (is_comment && filled == 1) {
             return Ok(false);
         }
+
         let lines = raw.lines().count();
         if lines > 1 && !has_closed_quotes(raw, self.separator) {
             return Err(format!("unclosed quotation mark; {lines} lines were skipped").into());
@@ -285,6 +302,7 @@ impl<'t> HostReader<'t> {
         if is_comment {
             return Err(Omission::Skipped("starts with `#`"));
         }
+
         let header = match &mut self.layout {
             Layout::Table(header) => &*header,
             Layout::Infoblox(headers) => match infoblox::row_type(record) {
@@ -306,10 +324,12 @@ impl<'t> HostReader<'t> {
                 }
             },
         };
+
         if self.open_line.is_some() {
             self.open_columns
                 .extend(header.keys.iter().skip(record.len() - 1));
         }
+
         let is_whole_row =
             |line: &str| line.split(char::from(self.separator)).count() >= header.keys.len();
         if lines > 1 && raw.lines().all(is_whole_row) {
@@ -335,12 +355,10 @@ impl<'t> HostReader<'t> {
 
     /// Derives or corrects names if necessary.
     fn correct_names(&mut self, row: &mut Row) -> Result<(), String> {
-        let (host, line, warnings) = (
-            &mut row.host,
-            row.line.unwrap_or(0),
-            &mut self.rows.warnings,
-        );
-        warnings.line = line;
+        let host = &mut row.host;
+        let warnings = &mut self.rows.warnings;
+        warnings.line = row.line.unwrap_or(0);
+
         if let Some(name) = names::derived(host) {
             let given = if host.name.is_empty() {
                 &host.hostname
@@ -358,6 +376,7 @@ impl<'t> HostReader<'t> {
             }
             host.name = name;
         }
+
         if let Some(corrected) =
             correct_hostname(&host.hostname).filter(|name| *name != host.hostname)
         {
@@ -368,21 +387,26 @@ impl<'t> HostReader<'t> {
             warnings.about_row("corrected", message);
             host.hostname = corrected;
         }
+
         // The store would refuse the whole chunk.
         check_hostname(&host.hostname).map_err(|why| format!("hostname: {why}"))
     }
 
     /// Rejects a duplicate name.
     fn register(&mut self, row: Row) -> (Row, Option<String>) {
-        let known = self.names.len();
-        let first = *self
-            .names
-            .entry(row.host.name.clone())
-            .or_insert(row.line.unwrap_or(0));
-        let is_duplicate = self.names.len() == known;
-        let duplicate =
-            || format!("line {first} already uses this name; merge the two rows or rename one");
-        (row, is_duplicate.then(duplicate))
+        match self.names.entry(row.host.name.clone()) {
+            Entry::Vacant(entry) => {
+                entry.insert(row.line.unwrap_or(0));
+                (row, None)
+            }
+            Entry::Occupied(entry) => {
+                let first = entry.get();
+                let why = format!(
+                    "line {first} already uses this name; merge the two rows or rename one"
+                );
+                (row, Some(why))
+            }
+        }
     }
 
     /// After the last [`Self::next_row`], prepares the naming of the remaining rows. `None` if there are none.
@@ -461,12 +485,10 @@ pub fn spreadsheet_cell(cell: String) -> String {
 /// Builds a [`HostNotation`] with the active network's option definitions.
 pub async fn notation(access: &StoreAccess, stale: bool) -> Result<HostNotation, Failure> {
     let request = v1::ShowNetworkRequest { stale, version: 0 };
-    Ok(HostNotation::new(
-        &access
-            .call(async |mut store| store.show_network(request).await)
-            .await?
-            .definitions,
-    ))
+    let network = access
+        .call(async |mut store| store.show_network(request).await)
+        .await?;
+    Ok(HostNotation::new(&network.definitions))
 }
 
 /// Reads all hosts from a CSV file, failing on the first error.
@@ -476,22 +498,16 @@ pub fn read_hosts(
 ) -> Result<Vec<v1::Host>, String> {
     let file_error = |why| format!("{}: {why}", file.display());
     let (text, is_guessed) = read(file).map_err(file_error)?;
-    let (mut reader, mut notation) = (
-        HostReader::new(&text, is_guessed).map_err(file_error)?,
-        HostNotation::new(definitions),
-    );
-    let host = |(row, error): (Row, Option<String>)| match error {
-        None => Ok(*row.host),
-        Some(why) => Err(format!(
-            "{}:{}: {}",
-            file.display(),
-            row.line.unwrap_or(0),
-            brief(&why)
-        )),
-    };
-    reader
-        .all_rows(&mut notation)
-        .into_iter()
-        .map(host)
-        .collect()
+    let mut reader = HostReader::new(&text, is_guessed).map_err(file_error)?;
+    let mut notation = HostNotation::new(definitions);
+
+    let mut hosts = Vec::new();
+    for (row, error) in reader.all_rows(&mut notation) {
+        if let Some(why) = error {
+            let line = row.line.unwrap_or(0);
+            return Err(format!("{}:{line}: {}", file.display(), brief(&why)));
+        }
+        hosts.push(*row.host);
+    }
+    Ok(hosts)
 }

@@ -39,7 +39,11 @@ pub(super) fn find(text: &str) -> Option<(usize, u8)> {
 
 /// The names of disabled host records. Their addresses are in other rows, which may come first.
 pub(super) fn disabled_hosts(mut records: Records<'_>) -> HashSet<String> {
-    let (mut record, mut columns, mut names) = (StringRecord::new(), [None; 2], HashSet::new());
+    let mut record = StringRecord::new();
+    // The positions of `fqdn` and `disabled` in the latest header.
+    let mut columns = [None; 2];
+    let mut names = HashSet::new();
+
     while let Some(Ok(_)) = records.read(&mut record) {
         match row_type(&record) {
             (name, _) if name != "hostrecord" => {}

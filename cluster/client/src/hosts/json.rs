@@ -55,19 +55,17 @@ impl<'t> Objects<'t> {
     /// Accepts a listing, an array, or a sequence of objects. Returns `None` if the text does not look like JSON.
     pub(super) fn find(text: &'t str) -> Result<Option<Self>, String> {
         let start = text.trim_start();
-        if !start
-            .strip_prefix('[')
-            .unwrap_or(start)
-            .trim_start()
-            .starts_with(['{', ']'])
-        {
+        let inside = start.strip_prefix('[').unwrap_or(start).trim_start();
+        if !inside.starts_with(['{', ']']) {
             return Ok(None);
         }
+
         // Checked in advance, so that nothing is imported from a truncated file.
         let mut values = Deserializer::from_str(text).into_iter::<IgnoredAny>();
         values
             .try_for_each(|value| value.map(drop))
             .map_err(|error| format!("invalid JSON: {error}"))?;
+
         let listing = serde_json::from_str::<Listing<'t>>(start)
             .ok()
             .map(|listing| listing.hosts.get());
@@ -75,6 +73,7 @@ impl<'t> Objects<'t> {
             .filter(|hosts| hosts.starts_with('['))
             .unwrap_or(start);
         let before = &text[..rest.as_ptr().addr() - text.as_ptr().addr()];
+
         let mut objects = Self {
             rest,
             line: 1 + before.matches('\n').count(),
@@ -97,10 +96,11 @@ impl<'t> Iterator for Objects<'t> {
 
     fn next(&mut self) -> Option<Self::Item> {
         // The syntax is valid, so the punctuation of arrays can be skipped.
-        self.advance(
-            self.rest
-                .find(|c: char| !c.is_whitespace() && !"[,]".contains(c))?,
-        );
+        let start = self
+            .rest
+            .find(|c: char| !c.is_whitespace() && !"[,]".contains(c))?;
+        self.advance(start);
+
         let value = <&RawValue>::deserialize(&mut Deserializer::from_str(self.rest)).ok()?;
         Some((self.line, self.advance(value.get().len())))
     }
@@ -141,7 +141,9 @@ pub(super) fn row(object: &str) -> Result<(StringRecord, StringRecord), Omission
     if fields.len() > KEYS_MAX {
         return Err(format!("the object has more than {KEYS_MAX} keys").into());
     }
-    // In an inventory, a state says whether the machine is in service. Ours says nothing about that.
+
+    // In another tool's inventory, `state` says whether the machine is in service. In Leasehold's own listing it does
+    // not, so it must not be read as a status.
     if fields
         .get("state")
         .is_some_and(|state| HostState::deserialize(state).is_ok())
@@ -154,11 +156,13 @@ pub(super) fn row(object: &str) -> Result<(StringRecord, StringRecord), Omission
             && !value.is_null()
             && !value.as_array().is_some_and(Vec::is_empty)
     });
+
     match fields.remove("source").as_ref().and_then(Value::as_str) {
         Some("file") => return Err(Omission::Excluded("is defined in the network file")),
         Some("lookup") => return Err(Omission::Excluded("is the answer to a lookup")),
         _ => {}
     }
+
     // A listing repeats the first of `link_layers` as `link_layer`.
     if let Some(all) = fields.remove("link_layers") {
         let first = all[0].clone();
@@ -169,6 +173,7 @@ pub(super) fn row(object: &str) -> Result<(StringRecord, StringRecord), Omission
             return Err("`link_layer` and `link_layers` disagree; remove one of them".into());
         }
     }
+
     let mut cells = StringRecord::new();
     for (key, value) in &fields {
         cells.push_field(&cell(key, value)?);

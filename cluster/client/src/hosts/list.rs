@@ -11,7 +11,8 @@ pub async fn for_each(
     mut request: v1::ListHostsRequest,
     mut visit: impl FnMut(v1::HostInfo) -> bool,
 ) -> Result<(), AdminError> {
-    let (counter, mut read) = (Counter::new("hosts read"), 0);
+    let counter = Counter::new("hosts read");
+    let mut read = 0;
     loop {
         let chunk = access
             .call(async |mut store| store.list_hosts(request.clone()).await)
@@ -20,13 +21,14 @@ pub async fn for_each(
         if access.is_interactive() {
             counter.set(read);
         }
-        if !chunk
-            .hosts
-            .into_iter()
-            .filter(|info| request.selects(info))
-            .all(&mut visit)
-            || chunk.next.is_none()
-        {
+
+        for info in chunk.hosts {
+            if request.selects(&info) && !visit(info) {
+                return Ok(());
+            }
+        }
+
+        if chunk.next.is_none() {
             return Ok(());
         }
         request.from = chunk.next;

@@ -122,7 +122,10 @@ pub(super) fn find<'h>(
     leftovers: &Leftovers,
     listed: &HashSet<Mark>,
 ) -> Option<(&'h Host, Option<usize>)> {
-    hosts.first()?;
+    if hosts.is_empty() {
+        return None;
+    }
+
     let marks = |host: &Host| [clients(host), addresses(host), words(host)];
     let wanted = hosts
         .iter()

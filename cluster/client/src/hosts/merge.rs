@@ -34,6 +34,7 @@ impl Merger {
             self.rows.push_back(row);
             return None;
         };
+
         open_columns.extend(row.open_columns);
         let later = *row.host;
         for fixed in later.fixed {
@@ -47,6 +48,7 @@ impl Merger {
             }
         }
         host.suffixes.extend(later.suffixes);
+
         for (text, later) in [
             (&mut host.name, later.name),
             (&mut host.hostname, later.hostname),
@@ -83,6 +85,7 @@ pub(super) fn client(host: &v1::Host, network: Option<&Network>) -> Vec<u8> {
         _ => None,
     };
     let link = link.map_or(&host.link, |link| &link.name).clone();
+
     let v1::Host {
         duid,
         link_layer,

@@ -35,6 +35,7 @@ pub(super) fn normalized(given: &str) -> String {
         .filter(|word| !word.is_empty());
     let words = words.collect::<Vec<_>>().join("-");
     let name = words.trim_matches(['.', '-']);
+
     // Append a hash to keep names distinct when characters are dropped.
     if name.len() > LEN_MAX || given.contains(|c: char| c.is_alphanumeric() && !c.is_ascii()) {
         let stem = if name.is_empty() { "host" } else { name };
@@ -69,6 +70,7 @@ fn without_accents(name: &str) -> String {
             .chars()
             .next()
     };
+
     let letters = name
         .chars()
         .filter(|c| !('\u{300}'..='\u{36f}').contains(c));
@@ -92,6 +94,7 @@ fn from_identifiers(host: &v1::Host) -> String {
         &host.remote_id,
         &host.subscriber_id,
     ];
+
     if machine.len() <= STEM_MAX && location.iter().all(|field| field.is_empty()) {
         format!("host-{machine}")
     } else {

@@ -52,10 +52,14 @@ impl Plan {
         for host in replaced.iter().chain(absent.iter().copied()) {
             claims.add(host);
         }
+
+        // Each row and each absent host is an element of `sets`: first the rows, then the absent
+        // hosts.
         let row_names = rows.iter().map(|(row, _)| row.host.name.as_str());
         let absent_names = absent.iter().map(|host| host.name.as_str());
         let positions: HashMap<&str, usize> = row_names.chain(absent_names).zip(0..).collect();
 
+        // A row must be applied together with each host whose client or address it takes.
         let mut sets = DisjointSets((0..rows.len() + absent.len()).collect());
         let mut renamed = HashSet::new();
         for host in network
@@ -70,6 +74,8 @@ impl Plan {
                     positions[other.name.as_str()],
                 );
             }
+
+            // An old host is only renamed if its client keeps at least as many addresses.
             for old in claims.with_client_of(host) {
                 if host.fixed.len() >= old.fixed.len() {
                     renamed.insert(&old.name);
@@ -98,6 +104,7 @@ impl Plan {
                 group.lost.push(host.name.to_string());
             }
         }
+
         Self {
             groups: groups.into_values().collect(),
             removed,

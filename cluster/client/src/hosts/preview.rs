@@ -43,6 +43,7 @@ impl Difference {
                 format!("{key} {old} → {new}")
             }
         };
+
         let fields: Vec<String> = self.fields.iter().map(field).collect();
         let colon = if fields.is_empty() { "" } else { ": " };
         sanitize(&format!(
@@ -72,6 +73,7 @@ impl Preview {
             notation,
             differences: Vec::new(),
         };
+
         let cluster = "preview".into();
         preview.apply(Command::Bootstrap(Bootstrap {
             id: ClusterId(1),
@@ -80,17 +82,20 @@ impl Preview {
             server_duid_seed: [0; 16],
             restored: None,
         }));
-        let (network, about) = (Box::new(network), v1::VersionNote::default());
-        if let Some(Outcome::NetworkRefused(why)) = preview.apply(Command::ApplyNetwork {
+
+        let apply_network = Command::ApplyNetwork {
             expected_version: 0,
-            network,
-            about,
-        }) {
+            network: Box::new(network),
+            about: v1::VersionNote::default(),
+        };
+        if let Some(Outcome::NetworkRefused(why)) = preview.apply(apply_network) {
             return Err(Failure::other(format!(
                 "cannot load the network configuration: {why}"
             )));
         }
-        let (mut hosts, mut count) = (Vec::new(), 0);
+
+        let mut hosts = Vec::new();
+        let mut count = 0;
         let copy = |info: v1::HostInfo| {
             if info.source() != "store" {
                 return true;
@@ -106,12 +111,14 @@ impl Preview {
             count <= hosts_max
         };
         list::for_each(access, v1::ListHostsRequest::default(), copy).await?;
+
         if count > hosts_max {
             let message = format!(
                 "the store has more than {hosts_max} host reservations; use `leasehold hosts import --dry-run`"
             );
             return Err(Failure::new(ExitKind::Refused, message));
         }
+
         preview.apply(Command::PutHosts {
             hosts,
             replace: false,
@@ -162,6 +169,8 @@ impl Preview {
             .iter()
             .map(|row| self.machine.host_named(&row.host.name).cloned())
             .collect();
+
+        // As in the store, a row without an inventory keeps that of the host that it replaces.
         let mut hosts = request.hosts.clone();
         for (host, old) in hosts.iter_mut().zip(&before) {
             if let Some(old) = old
@@ -170,6 +179,7 @@ impl Preview {
                 host.inventory.clone_from(&old.settings().inventory);
             }
         }
+
         let command = if request.atomic {
             Command::ReplaceHosts(v1::ReplaceHosts {
                 put: hosts,
@@ -192,6 +202,7 @@ impl Preview {
                 HostChange::Changed => "change",
                 _ => continue,
             };
+
             let values = [old.as_ref(), self.machine.host_named(&row.host.name)].map(|host| {
                 host.map(|host| self.notation.values(host.as_ref().into()))
                     .unwrap_or_default()
@@ -205,6 +216,7 @@ impl Preview {
                 });
                 (old != new && key != "name").then_some(Field { key, old, new })
             });
+
             self.differences.push(Difference {
                 line: row.line,
                 name: row.host.name.clone(),
@@ -212,6 +224,7 @@ impl Preview {
                 fields: fields.collect(),
             });
         }
+
         v1::ChangeHostsAnswer {
             results,
             waiting: Vec::new(),

@@ -45,6 +45,7 @@ impl<'t> Records<'t> {
         self.reader.get_mut().set_limit(ROW_BYTES_MAX);
         // The text is in memory and is UTF-8, so reading can fail only at the limit.
         let has_row = self.reader.read_record(record).unwrap_or(false);
+
         // The CSV reader's line numbers are wrong after empty lines and with CRLF.
         let raw = self.text[from..self.offset()].trim_start_matches(['\r', '\n']);
         let start = self.offset() - raw.len();
@@ -53,6 +54,7 @@ impl<'t> Records<'t> {
             .filter(|byte| *byte == b'\n')
             .count();
         self.at = start;
+
         if self.reader.get_ref().limit() == 0 {
             *self.reader.get_mut().get_mut() = &[];
             return Some(Err(format!(

@@ -42,7 +42,7 @@ pub(super) enum Omission {
     Invalid(String),
     /// The row says that it is not to be reserved. Completes the phrase "skipping a row that".
     Excluded(&'static str),
-    /// Like `Excluded`, but the row only does not look like a DHCPv6 reservation, which may be due to damage.
+    /// The row does not look like a DHCPv6 reservation, which may be due to damage. Completes the same phrase.
     Skipped(&'static str),
 }
 
@@ -71,6 +71,7 @@ impl<'r> Cells<'r> {
             return Err("the row has more cells than the header; quote any cell that contains the separator"
                 .to_owned());
         }
+
         let mut cells = Vec::new();
         for ((key, title), cell) in header.keys.iter().zip(&header.titles).zip(record) {
             let Some((key, text)) = key.and_then(|key| Some((key, value(key, cell)?))) else {
@@ -155,22 +156,8 @@ impl RowReader<'_> {
         notation: &mut HostNotation,
     ) -> Result<(), Omission> {
         let mut cells = Cells::new(header, record)?;
-        if cells.flag("disabled")? == Some(true)
-            || cells.flag("enabled")? == Some(false)
-            || cells
-                .get("parent")
-                .is_some_and(|name| self.disabled_hosts.contains(&name.to_lowercase()))
-        {
-            return Err(Omission::Excluded("is disabled"));
-        }
-        if RETIRED.iter().any(|state| cells.is("status", state)) {
-            return Err(Omission::Excluded(
-                "has the status disabled, deprecated, retired or SLAAC",
-            ));
-        }
-        if cells.is("kind", "lease") {
-            return Err(Omission::Excluded("is a dynamic lease"));
-        }
+        self.check_excluded(&cells)?;
+
         match header.tool {
             Some(Tool::Infoblox) => self.adapt_infoblox(&mut cells)?,
             Some(Tool::NetBox) => adapt_netbox(&mut cells),
@@ -178,12 +165,15 @@ impl RowReader<'_> {
             _ => {}
         }
         self.adapt_addresses(&mut cells, header);
+
+        // The qualifiers have been applied, so only host keys are still needed.
         cells
             .0
             .retain(|cell| COLUMNS.iter().any(|(key, _)| *key == cell.key));
         if header.tool.is_some() && cells.is("link_layer", "00:00:00:00:00:00") {
             cells.remove("link_layer");
         }
+
         // A sync needs the name even if the row is skipped.
         cells
             .get("name")
@@ -192,6 +182,7 @@ impl RowReader<'_> {
         if header.tool.is_some() && !cells.has_any(&IDENTIFIER_KEYS) {
             return Err(Omission::Skipped("has no DUID or hardware address"));
         }
+
         // Otherwise the row would replace a host that has these addresses with one that has none.
         if !cells.has_any(&["addresses", "prefixes"]) {
             if let Some(title) = header.ignored_address_column(record) {
@@ -205,6 +196,7 @@ impl RowReader<'_> {
                 return Err(Omission::Skipped("has no IPv6 address or prefix"));
             }
         }
+
         if cells.get("duid").and(cells.get("link_layer")).is_some() {
             cells.remove("link_layer");
             self.warnings.about_row(
@@ -212,6 +204,7 @@ impl RowReader<'_> {
                 "the row has both a DUID and a hardware address; using the DUID",
             );
         }
+
         for Cell { key, title, .. } in cells
             .0
             .iter()
@@ -224,7 +217,31 @@ impl RowReader<'_> {
                 ),
             );
         }
+
         self.parse(host, &cells, notation)
+    }
+
+    /// Fails if the row says that it is not to be reserved.
+    fn check_excluded(&self, cells: &Cells<'_>) -> Result<(), Omission> {
+        let has_disabled_parent = cells
+            .get("parent")
+            .is_some_and(|name| self.disabled_hosts.contains(&name.to_lowercase()));
+        if cells.flag("disabled")? == Some(true)
+            || cells.flag("enabled")? == Some(false)
+            || has_disabled_parent
+        {
+            return Err(Omission::Excluded("is disabled"));
+        }
+
+        if RETIRED.iter().any(|state| cells.is("status", state)) {
+            return Err(Omission::Excluded(
+                "has the status disabled, deprecated, retired or SLAAC",
+            ));
+        }
+        if cells.is("kind", "lease") {
+            return Err(Omission::Excluded("is a dynamic lease"));
+        }
+        Ok(())
     }
 
     fn adapt_infoblox(&self, cells: &mut Cells<'_>) -> Result<(), String> {
@@ -239,6 +256,7 @@ impl RowReader<'_> {
         {
             cells.remove("duid");
         }
+
         if let Some(servers) = cells.get("dns_servers") {
             cells.set(
                 "options",
@@ -248,6 +266,7 @@ impl RowReader<'_> {
                 ),
             );
         }
+
         // The parent is a host record, or the network of a fixed address.
         let Some(parent) = cells.get("parent").map(str::to_owned) else {
             return Ok(());
@@ -285,13 +304,6 @@ impl RowReader<'_> {
 
     /// Separates the host's addresses and prefixes from information about its subnet.
     fn adapt_addresses(&mut self, cells: &mut Cells<'_>, header: &Header) {
-        let is_reservable = |item: &&str| {
-            let address = item.split('/').next().unwrap_or_default();
-            address.parse::<Ipv4Addr>().is_err()
-                && !address
-                    .parse()
-                    .is_ok_and(|address: Ipv6Addr| address.is_unicast_link_local())
-        };
         for key in ["addresses", "prefixes"] {
             let Some(text) = cells.get(key) else { continue };
             let kept = items(text).filter(|item| header.tool.is_none() || is_reservable(item));
@@ -307,6 +319,7 @@ impl RowReader<'_> {
             });
             cells.set(key, adapted.collect::<Vec<_>>().join(" "));
         }
+
         if header.guesses.contains(&"prefixes")
             && let Some((prefix, addresses)) = cells.get("prefixes").zip(cells.get("addresses"))
             // Windows writes a scope without its length, which is always 64.
@@ -337,6 +350,7 @@ impl RowReader<'_> {
         if !errors.is_empty() {
             return Err(errors.join("; ").into());
         }
+
         if !cells.has_any(&IDENTIFIER_KEYS) {
             return Err(
                 "missing client identifier; add a DUID, hardware address, Interface-Id, Remote-Id or \
@@ -344,6 +358,7 @@ impl RowReader<'_> {
                     .into(),
             );
         }
+
         if cells
             .0
             .iter()
@@ -355,6 +370,7 @@ impl RowReader<'_> {
                     .into(),
             );
         }
+
         if let Some(Cell { text, .. }) = cells
             .0
             .iter()
@@ -366,6 +382,7 @@ impl RowReader<'_> {
             );
             self.warnings.about_row("point", message);
         }
+
         if host.encoded_len() > HOST_BYTES_MAX {
             return Err("the reservation is too large; move its options into a class".into());
         }
@@ -392,11 +409,21 @@ fn items(list: &str) -> impl Iterator<Item = &str> {
         .filter(|item| !item.is_empty())
 }
 
+/// Whether an item of an address cell is neither an IPv4 nor a link-local address.
+fn is_reservable(item: &str) -> bool {
+    let address = item.split('/').next().unwrap_or_default();
+    let is_link_local = address
+        .parse::<Ipv6Addr>()
+        .is_ok_and(|address| address.is_unicast_link_local());
+    address.parse::<Ipv4Addr>().is_err() && !is_link_local
+}
+
 /// The address in `2001:db8::5/64`. `None` if no host bit is set, because a prefix may then be meant.
 fn without_subnet_length(text: &str) -> Option<&str> {
     let (address, length) = text.split_once('/')?;
     let bits = address.parse::<Ipv6Addr>().ok()?.to_bits();
-    (Prefix::containing(bits, length.parse().ok()?).ok()?.bits() != bits).then_some(address)
+    let subnet = Prefix::containing(bits, length.parse().ok()?).ok()?;
+    (subnet.bits() != bits).then_some(address)
 }
 
 pub(super) fn flag(text: &str) -> Option<bool> {
@@ -424,6 +451,7 @@ fn value<'c>(key: &str, cell: &'c str) -> Option<&'c str> {
         .filter(|inside| !inside.contains('"'))
         .or(cell.strip_prefix('\''))
         .unwrap_or(cell);
+
     // In a column of names, a word like `none` may be a real value.
     let is_text_column = key.ends_with("name")
         || key.ends_with("_id")

@@ -27,7 +27,7 @@ pub struct SyncOptions {
     pub source: String,
     /// Whether a row may replace a host that does not belong to the source.
     pub adopt: bool,
-    /// Releases held removals if there are exactly this many, so that it cannot be left in a script as a blanket consent.
+    /// Releases held removals if there are exactly this many, so a number left in a script cannot confirm all imports.
     pub confirm_removals: Option<usize>,
 }
 
@@ -75,6 +75,7 @@ impl HeldRemovals {
             1 => "1 removal was".to_owned(),
             _ => format!("{count} removals were"),
         };
+
         let remedy = match doubt {
             Doubt::RowsRefused => "correct them and import again".to_owned(),
             _ => format!("check the export, and if it is right, use --confirm-removals {count}"),
@@ -87,6 +88,7 @@ impl HeldRemovals {
             Doubt::StillNamed { .. } => "still_named",
             Doubt::TooMany { .. } => "too_many",
         };
+
         Some(Self {
             count,
             code,
@@ -118,7 +120,7 @@ pub(super) struct Inventory<'a> {
     others: HashMap<String, String>,
     /// The clients and addresses of the rows.
     listed: HashSet<Mark>,
-    /// The last row has no line break, but ends like its stored host. Many programs write such files.
+    /// Set if the last row has no line break but ends like its stored host. Many programs write such files.
     is_last_row_whole: bool,
 }
 
@@ -130,6 +132,7 @@ impl<'a> Inventory<'a> {
     ) -> Result<Self, Failure> {
         FrontendId::new(&options.source)
             .map_err(|error| Failure::usage(format!("--sync: {error}")))?;
+
         let mut inventory = Self {
             options,
             notation,
@@ -141,6 +144,7 @@ impl<'a> Inventory<'a> {
             is_last_row_whole: false,
             others: HashMap::new(),
         };
+
         let visit = |info: v1::HostInfo| {
             match (info.source(), info.host) {
                 ("store", Some(host)) if host.inventory == options.source => {
@@ -156,6 +160,7 @@ impl<'a> Inventory<'a> {
             true
         };
         for_each(access, v1::ListHostsRequest::default(), visit).await?;
+
         inventory.total = inventory.absent.len();
         Ok(inventory)
     }
@@ -228,6 +233,7 @@ impl<'a> Inventory<'a> {
             None if plan.lost().count() > max => Doubt::TooMany { max, total },
             None => return None,
         };
+
         HeldRemovals::new(&doubt, plan.lost_or_renamed())
             .filter(|held| Some(held.count) != self.options.confirm_removals)
     }

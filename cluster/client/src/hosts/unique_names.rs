@@ -59,10 +59,12 @@ impl<'n> UniqueNames<'n> {
             self.managed
                 .insert(merge::client(host, self.network), host.name.clone());
         }
+
         let stem = names::stem(&host.name);
         if !self.stems.contains(stem) {
             return;
         }
+
         let client = merge::client(host, self.network);
         for address in addresses(host) {
             self.by_address.insert(
@@ -86,18 +88,24 @@ impl<'n> UniqueNames<'n> {
             .map(|row| merge::client(&row.host, self.network))
             .collect();
         let listed: HashSet<_> = clients.iter().collect();
+
         let mut order = Vec::from_iter(0..rows.len());
         order.sort_by_key(|at| (&clients[*at], &rows[*at].host.name));
-        let (mut chosen, mut replaced) = (vec![String::new(); rows.len()], HashSet::new());
+
+        let mut chosen = vec![String::new(); rows.len()];
+        let mut replaced = HashSet::new();
         let mut previous: Option<usize> = None;
         for at in order {
-            let (host, client) = (&rows[at].host, &clients[at]);
+            let host = &rows[at].host;
+            let client = &clients[at];
+
             let key = |bytes| (names::stem(&host.name).to_owned(), bytes);
             let managed = self
                 .managed
                 .get(client)
                 .filter(|_| host.name == names::anonymous(host));
             let mut existing = self.by_client.get(&key(client.clone())).or(managed);
+
             for address in addresses(host) {
                 // The same name and address with another client is a machine with a new network card.
                 if existing.is_none()
@@ -108,10 +116,12 @@ impl<'n> UniqueNames<'n> {
                     existing = Some(name);
                 }
             }
+
             let repeated = previous.filter(|other| {
                 clients[*other] == *client
                     && names::stem(&rows[*other].host.name) == names::stem(&host.name)
             });
+
             chosen[at] = match repeated.map(|other| &chosen[other]).or(existing) {
                 Some(name) if !is_explicit(name) => name.clone(),
                 _ if !is_explicit(&host.name) && self.taken.insert(host.name.clone()) => {

@@ -23,6 +23,7 @@ pub(super) fn with_unit<'c>(key: &str, title: &str, cell: &'c str) -> Result<Cow
         .trim_end_matches([')', ']', '.'])
         .trim();
     let annotation = annotation.strip_prefix("in ").unwrap_or(annotation);
+
     let read = match key.rsplit_once('_') {
         Some((which, "lifetime")) => lifetime(which, annotation, cell),
         Some((which, "id")) => identifier(which, annotation, cell),
@@ -33,19 +34,22 @@ pub(super) fn with_unit<'c>(key: &str, title: &str, cell: &'c str) -> Result<Cow
 
 /// `which`: `preferred` or `valid`.
 fn lifetime<'c>(which: &str, annotation: &str, cell: &'c str) -> Result<Cow<'c, str>, String> {
-    if annotation.contains(if which == "valid" {
+    let opposite = if which == "valid" {
         "preferred"
     } else {
         "valid"
-    }) {
+    };
+    if annotation.contains(opposite) {
         return Err(
             "ambiguous name; rename it to `preferred_lifetime` or `valid_lifetime`".to_owned(),
         );
     }
+
     let number = cell.strip_suffix(".0").unwrap_or(cell);
     if annotation == which || !number.bytes().all(|byte| byte.is_ascii_digit()) {
         return Ok(cell.into());
     }
+
     match UNITS
         .iter()
         .find(|(_, names)| names.split(' ').any(|name| name == annotation))
@@ -63,20 +67,20 @@ fn identifier<'c>(which: &str, annotation: &str, cell: &'c str) -> Result<Cow<'c
         Some(at) if which == "remote" => cell.split_at(at + 1),
         _ => ("", cell),
     };
+
     let has_hex_prefix = item.to_ascii_lowercase().starts_with("0x");
     let is_text = annotation == "string"
         || ["text", "ascii"]
             .iter()
             .any(|word| annotation.contains(word));
     let is_hexadecimal = annotation.contains("hex") && !has_hex_prefix;
+
     // In `00:00:00:09:0a`, the enterprise number is part of the hex bytes.
-    let is_mixed = is_hexadecimal && (is_text || which == "remote" && item.contains(':'));
-    if is_mixed
-        || is_text && has_hex_prefix
-        || UNSUPPORTED_ENCODINGS
-            .iter()
-            .any(|word| annotation.contains(word))
-    {
+    let is_mixed = is_hexadecimal && (is_text || (which == "remote" && item.contains(':')));
+    let is_unsupported = UNSUPPORTED_ENCODINGS
+        .iter()
+        .any(|word| annotation.contains(word));
+    if is_mixed || (is_text && has_hex_prefix) || is_unsupported {
         let form = if which == "remote" {
             "`9:port-1` or `9:0x0a0b`"
         } else {
@@ -87,10 +91,10 @@ fn identifier<'c>(which: &str, annotation: &str, cell: &'c str) -> Result<Cow<'c
              and use the form {form}"
         ));
     }
-    let bytes = || item.replace([':', '-', '.', ' '], "");
-    Ok(if is_hexadecimal {
-        format!("{enterprise}0x{}", bytes()).into()
-    } else {
-        cell.into()
-    })
+
+    if !is_hexadecimal {
+        return Ok(cell.into());
+    }
+    let digits = item.replace([':', '-', '.', ' '], "");
+    Ok(format!("{enterprise}0x{digits}").into())
 }

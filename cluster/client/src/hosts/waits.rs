@@ -44,26 +44,18 @@ struct ObstacleView {
     at_most_ms: Option<u64>,
 }
 
+/// The longest of the waits, or `None` if one of them has no limit.
 fn longest<'o>(obstacles: impl IntoIterator<Item = &'o ObstacleView>) -> Option<u64> {
-    obstacles.into_iter().try_fold(0, |longest, obstacle| {
-        Some(obstacle.at_most_ms?.max(longest))
-    })
+    let mut longest = 0;
+    for obstacle in obstacles {
+        longest = obstacle.at_most_ms?.max(longest);
+    }
+    Some(longest)
 }
 
 impl WaitView {
     pub fn new(info: v1::WaitInfo) -> Self {
-        let obstacle = |v1::ObstacleInfo {
-                            kind,
-                            who,
-                            heard,
-                            at_most_ms,
-                        }| ObstacleView {
-            kind,
-            who: non_empty(&who),
-            heard,
-            at_most_ms,
-        };
-        let waits_for: Vec<_> = info.obstacles.into_iter().map(obstacle).collect();
+        let waits_for: Vec<_> = info.obstacles.into_iter().map(ObstacleView::new).collect();
         Self {
             reserved: info.prefix.as_ref().map(prefix_text).unwrap_or_default(),
             host: non_empty(&info.host),
@@ -95,6 +87,7 @@ impl WaitView {
                 "only after `leasehold frontend declare-down` or `leasehold lease free`".to_owned()
             }
         };
+
         if let Some(contender) = &self.contender_duid {
             let holder = match self.waits_for.first().and_then(|lease| lease.who.as_ref()) {
                 Some(holder) if holder != contender => format!("client {holder}"),
@@ -107,6 +100,7 @@ impl WaitView {
                 self.reserved
             );
         }
+
         if self.served {
             let duid = self.holder_duid.as_deref().unwrap_or_default();
             return format!(
@@ -114,12 +108,14 @@ impl WaitView {
                  different DUID, it will take effect {when}"
             );
         }
+
         let mut line = format!("{subject} {verb} {when}");
         let mut reasons: Vec<String> = self.waits_for.iter().map(ObstacleView::describe).collect();
         reasons.dedup();
         if !reasons.is_empty() {
             line += &format!(": waiting for {}", reasons.join(", and for "));
         }
+
         if self
             .waits_for
             .iter()
@@ -138,6 +134,15 @@ impl WaitView {
 }
 
 impl ObstacleView {
+    fn new(info: v1::ObstacleInfo) -> Self {
+        Self {
+            kind: info.kind,
+            who: non_empty(&info.who),
+            heard: info.heard,
+            at_most_ms: info.at_most_ms,
+        }
+    }
+
     fn describe(&self) -> String {
         let who = self.who.as_deref().unwrap_or_default();
         match self.kind.as_str() {
@@ -180,6 +185,7 @@ pub async fn after_change(
 ) -> Option<Vec<WaitView>> {
     among.sort_by(|a, b| (&a.address, a.length_bits).cmp(&(&b.address, b.length_bits)));
     among.dedup();
+
     let start = Instant::now();
     loop {
         let mut waits = Vec::new();
@@ -201,12 +207,16 @@ pub async fn after_change(
             }
             waits.extend(response.ok()?.waits);
         }
+
+        // Polling again helps only with waits that end soon, as for a connected frontend's
+        // acknowledgement.
         let is_brief = |wait: &v1::WaitInfo| {
             wait.obstacles.is_empty() || wait.obstacles.iter().any(|o| o.heard)
         };
         if !waits.iter().any(is_brief) || start.elapsed() >= TIMEOUT {
             return Some(waits.into_iter().map(WaitView::new).collect());
         }
+
         among = waits.into_iter().filter_map(|wait| wait.prefix).collect();
         tokio::time::sleep(POLL_INTERVAL).await;
     }

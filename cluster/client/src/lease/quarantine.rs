@@ -11,6 +11,7 @@ pub fn parse_quarantine_ms(text: &str) -> Result<u64, String> {
     if text == "ever" {
         return Ok(u64::MAX);
     }
+
     match u64::try_from(parse_duration(text)?.as_millis()) {
         Ok(0) => {
             Err("the duration must be greater than 0; to end a lease without quarantine, use `lease end`"

@@ -12,7 +12,7 @@ use crate::find::search;
 use crate::network::active_network;
 
 pub(super) struct ReservationKey {
-    /// It has only a link and identifiers.
+    /// A host with only a link and identifiers.
     pub(super) host: v1::Host,
     /// The lease of another subscriber who would match it too.
     pub(super) rival: Option<ClientLease>,

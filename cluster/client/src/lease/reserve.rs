@@ -20,7 +20,8 @@ pub async fn reserve(
     info: v1::LeaseInfo,
     name: Option<String>,
 ) -> Result<(String, v1::ChangeHostsAnswer), Failure> {
-    let (lease, record) = (ClientLease::from(&info), info.lease.unwrap_or_default());
+    let lease = ClientLease::from(&info);
+    let record = info.lease.unwrap_or_default();
     if record.state() != v1::LeaseState::Active {
         let message = format!(
             "the lease of {} has ended; add a host reservation instead",
@@ -34,6 +35,7 @@ pub async fn reserve(
     if expected.is_none() && new.duid.starts_with(&PSEUDO_DUID_TYPE) {
         expected = existing(access, &lease, hex(&new.duid)).await?;
     }
+
     let mut host = match expected.clone() {
         Some(old) => old,
         None => v1::Host {
@@ -60,14 +62,15 @@ pub async fn reserve(
     // A reservation for a port or for all links also serves other clients or links.
     let is_port = host.duid.is_empty() && host.link_layer.is_empty();
     let is_own_line = new.duid.is_empty() && port_of(&host) == port_of(&new);
-    let is_shared = host.link.is_empty() || is_port && !is_own_line;
-    if missing.is_some() && is_shared || name.is_some_and(|name| name != host.name) {
+    let is_shared = host.link.is_empty() || (is_port && !is_own_line);
+    if (missing.is_some() && is_shared) || name.is_some_and(|name| name != host.name) {
         let message = format!(
             "the client matches host `{}`; edit that reservation instead",
             host.name
         );
         return Err(Failure::new(ExitKind::Refused, message));
     }
+
     let Some(prefix) = missing else {
         let unchanged = v1::HostResult {
             change: v1::HostChange::Unchanged.into(),
@@ -81,6 +84,7 @@ pub async fn reserve(
             },
         ));
     };
+
     host.fixed.push(prefix);
     let request = v1::PutHostsRequest {
         hosts: vec![host.clone()],
@@ -121,8 +125,10 @@ async fn existing(
         ("remote_id", lease.remote_id.as_ref()),
         ("interface_id", lease.interface_id.as_ref()),
     ];
-    let (mut client, mut notation, mut found) =
-        (v1::Host::default(), HostNotation::new(&[]), Vec::new());
+
+    let mut client = v1::Host::default();
+    let mut notation = HostNotation::new(&[]);
+    let mut found = Vec::new();
     for (key, text) in identifiers {
         // No reservation can have a value that is invalid or this long.
         let Some(text) =
@@ -137,6 +143,7 @@ async fn existing(
         };
         found.extend(search(access, &request).await?.results);
     }
+
     let fits = |wanted: &[u8], seen: &[u8]| wanted.is_empty() || wanted == seen;
     let hosts = found.into_iter().filter_map(|result| match result.record? {
         Record::Host(info) => info.host,
@@ -152,6 +159,8 @@ async fn existing(
             && fits(&host.remote_id, &client.remote_id)
             && fits(&host.interface_id, &client.interface_id)
     });
+
+    // Prefer a host with a DUID, then one with a hardware address, then one that names the link.
     Ok(matching.min_by_key(|host| {
         (
             host.duid.is_empty(),
@@ -184,20 +193,20 @@ async fn free_name(
     } else {
         [readable, derived_name(host)]
     };
+
     for name in names.into_iter().flatten() {
         let request = v1::ListHostsRequest {
             names: vec![name.clone()],
             ..Default::default()
         };
-        if access
+        let listed = access
             .call(async |mut store| store.list_hosts(request.clone()).await)
-            .await?
-            .hosts
-            .is_empty()
-        {
+            .await?;
+        if listed.hosts.is_empty() {
             return Ok(name);
         }
     }
+
     Err(Failure::new(
         ExitKind::Refused,
         "another host has this name; choose a different one",

@@ -114,6 +114,7 @@ impl HostReservation {
             v1::HostState::InEffect => Some(HostState::InEffect),
             v1::HostState::InUse => Some(HostState::InUse),
         };
+
         let source = Some(info.source().to_owned());
         let wire = info.host.unwrap_or_default();
         let resolved = wire.resolved.iter().map(prefix_text).collect();
@@ -126,6 +127,7 @@ impl HostReservation {
             iaid: wire.iaid,
             ..Self::default()
         };
+
         for (key, value) in notation.values(wire) {
             let text = value.as_str().map(str::to_owned);
             let items = || {

@@ -55,28 +55,30 @@ impl Link {
         let mut links = BTreeMap::new();
         for v1::Link { name, prefixes, .. } in &network.links {
             let prefixes = prefixes.iter().map(prefix_text).collect();
-            let (pools, state) = (Vec::new(), LinkState::NoPools);
             links.insert(
                 name.clone(),
                 Self {
                     name: name.clone(),
                     prefixes,
-                    pools,
+                    pools: Vec::new(),
                     in_use: 0,
                     usage_percent: 0,
-                    state,
+                    state: LinkState::NoPools,
                 },
             );
         }
-        let (merged, mut link_of) = (merge_pools(pools), BTreeMap::new());
+
+        let merged = merge_pools(pools);
+        let mut link_of = BTreeMap::new();
         // Pools that serve the same requests stand in for each other.
-        let mut usage = BTreeMap::new();
+        let mut usage = BTreeMap::<_, (u128, u128)>::new();
         for pool in &network.pools {
             let Some(link) = links.get_mut(&pool.link) else {
                 continue;
             };
             link_of.insert(pool.name.as_str(), pool.link.as_str());
             link.pools.push(pool.name.clone());
+
             let Some(info) = merged.get(pool.name.as_str()) else {
                 continue;
             };
@@ -85,14 +87,17 @@ impl Link {
                 let (used, size) = usage
                     .entry((&pool.link, pool.length_bits, &pool.classes))
                     .or_insert((0, 0));
-                (*used, *size) = (*used + in_use(info), *size + count(&info.slots));
+                *used += in_use(info);
+                *size += count(&info.slots);
             }
         }
+
         for ((name, ..), (used, size)) in usage {
             links
                 .entry(name.clone())
                 .and_modify(|link| link.add_usage(used, size));
         }
+
         let relationships =
             BTreeMap::from_iter(status.relationships.iter().map(|pair| (&pair.name, pair)));
         for part in pools.iter().filter(|pool| !pool.retired) {
@@ -131,6 +136,7 @@ fn service(
             session.live && !session.draining && !session.links_down.iter().any(is_this_link)
         })
     };
+
     match (
         serves(&relationship.primary),
         serves(&relationship.secondary),

@@ -34,7 +34,9 @@ impl From<&v1::PoolInfo> for Pool {
     fn from(info: &v1::PoolInfo) -> Self {
         let [first, last] =
             [&info.first, &info.last].map(|end| convert::prefix(end.as_ref()?).ok());
-        let (size, in_use) = (count(&info.slots), in_use(info));
+        let size = count(&info.slots);
+        let in_use = in_use(info);
+
         Self {
             name: info.name.clone(),
             link: non_empty(&info.link_name),
@@ -117,6 +119,7 @@ fn add(sum: &mut v1::PoolInfo, part: &v1::PoolInfo) {
             .to_be_bytes()
             .to_vec();
     }
+
     let address = |end: &Option<v1::Prefix>| end.as_ref().map(|end| count(&end.address));
     if address(&part.first) < address(&sum.first) {
         sum.first.clone_from(&part.first);
@@ -124,9 +127,12 @@ fn add(sum: &mut v1::PoolInfo, part: &v1::PoolInfo) {
     if address(&part.last) > address(&sum.last) {
         sum.last.clone_from(&part.last);
     }
+
     if part.relationship != sum.relationship {
         sum.relationship.clear();
     }
+
+    // Keep the earliest time. Zero means that the part has no closed range.
     if sum.closed_first_ms == 0 || (1..sum.closed_first_ms).contains(&part.closed_first_ms) {
         sum.closed_first_ms = part.closed_first_ms;
     }
@@ -136,6 +142,7 @@ fn add(sum: &mut v1::PoolInfo, part: &v1::PoolInfo) {
     sum.waits_after_restore |= part.waits_after_restore;
     sum.set_aside = sum.set_aside.saturating_add(part.set_aside);
     sum.withheld.extend_from_slice(&part.withheld);
+
     for leases in &part.leases {
         match sum
             .leases
@@ -146,6 +153,7 @@ fn add(sum: &mut v1::PoolInfo, part: &v1::PoolInfo) {
             None => sum.leases.push(*leases),
         }
     }
+
     for share in &part.shares {
         match sum
             .shares
@@ -153,8 +161,8 @@ fn add(sum: &mut v1::PoolInfo, part: &v1::PoolInfo) {
             .find(|known| known.frontend == share.frontend)
         {
             Some(known) => {
-                (known.granted, known.free) =
-                    (known.granted + share.granted, known.free + share.free)
+                known.granted += share.granted;
+                known.free += share.free;
             }
             None => sum.shares.push(share.clone()),
         }

@@ -24,6 +24,7 @@ pub async fn keep(
         Err(AdminError::Refused { .. }) => Vec::new(),
         response => response?.joined,
     };
+
     let notes = keep_frontends(file, active, &joined).into_iter().map(|name| {
         format!(
             "note: keeping frontend {name}, which joined with a token; list it in the network file, or remove it \

@@ -25,7 +25,9 @@ pub(super) fn merge(
         let suggestion = did_you_mean(name, new.relationships.iter().map(|r| r.name.as_str()));
         return Err(format!("there is no [[relationship]] `{name}`{suggestion}"));
     }
-    let (before, after) = (pools_of_others(old, name), pools_of_others(new, name));
+
+    let before = pools_of_others(old, name);
+    let after = pools_of_others(new, name);
     if let Some(pool) = before
         .keys()
         .chain(after.keys())
@@ -36,6 +38,7 @@ pub(super) fn merge(
              that change without --only"
         ));
     }
+
     let is_own = |pool: &String| !before.contains_key(pool);
     let is_own_link = |link: &String| {
         let mut pools = old
@@ -46,6 +49,7 @@ pub(super) fn merge(
             .peekable();
         pools.peek().is_some() && pools.all(|pool| is_own(&pool.name))
     };
+
     let mut merged = old.clone();
     replace_selected(
         &mut merged.relationships,
@@ -66,18 +70,18 @@ pub(super) fn merge(
         |d| &d.name,
         |name| old.definitions.iter().all(|d| d.name != *name),
     );
-    if stored_options(old.options.as_ref()).computed
-        != stored_options(new.options.as_ref()).computed
-    {
+
+    let old_options = stored_options(old.options.as_ref());
+    let new_options = stored_options(new.options.as_ref());
+    if old_options.computed != new_options.computed {
         return Err(
             "a computed option in [options] would change; apply that change without --only"
                 .to_owned(),
         );
     }
-    let changed = changed_options(
-        &stored_options(old.options.as_ref()),
-        &stored_options(new.options.as_ref()),
-    );
+
+    // Global options also reach other relationships, so the changes go into this one's links instead.
+    let changed = changed_options(&old_options, &new_options);
     for link in merged
         .links
         .iter_mut()
@@ -101,24 +105,16 @@ fn pools_of_others<'n>(
         .iter()
         .flat_map(|r| r.pools.iter().map(|pool| (pool, r.name.as_str())))
         .collect();
-    let others = network
-        .pools
-        .iter()
-        .filter(|pool| owners.get(&pool.name) != Some(&name));
+
+    let mut others = BTreeMap::new();
+    for pool in &network.pools {
+        let owner = owners.get(&pool.name).copied();
+        if owner != Some(name) {
+            let placement = (owner, &pool.link, &pool.first, &pool.last, pool.length_bits);
+            others.insert(&pool.name, placement);
+        }
+    }
     others
-        .map(|p| {
-            (
-                &p.name,
-                (
-                    owners.get(&p.name).copied(),
-                    &p.link,
-                    &p.first,
-                    &p.last,
-                    p.length_bits,
-                ),
-            )
-        })
-        .collect()
 }
 
 /// Replaces the selected entries of `items` with the selected entries of `new`, keeping their positions.

@@ -64,6 +64,7 @@ impl Plan {
                 "warning: the text exceeds {limit} MiB, so it is not stored for `network show --source`"
             ));
         }
+
         let active = active_network(access).await?;
         let mut whole = file.config.to_wire_after(active.as_ref());
         warnings.extend(joined::keep(access, &mut whole, active.as_ref(), false).await?);
@@ -75,45 +76,27 @@ impl Plan {
             source: source.files,
             refuse_lease_loss: false,
         };
-        let mut left_out = Vec::new();
-        if let Some(name) = only {
-            let refused = |why: String| {
-                Failure::new(ExitKind::Configuration, format!("--only {name}: {why}"))
-            };
-            let old = active.as_ref().ok_or_else(|| {
-                refused("there is no network configuration yet; apply the whole file".into())
-            })?;
-            let part =
-                only::merge(name, &as_file(old)?.config.to_wire(), &whole).map_err(refused)?;
-            // If the merged configuration is invalid, the store reports the error.
-            if let (Ok(part), Ok(whole)) = (
-                resolve_against(old, part.clone()),
-                resolve_against(old, whole),
-            ) {
-                left_out = differences(&part, &whole);
-            }
-            request.network = Some(part);
-            // The file does not describe the merged configuration.
-            request.source.clear();
-            request.note = format!("{} (only {name})", request.note)
-                .trim_start()
-                .to_owned();
-            // The rest of the configuration was copied from this version, so it must still be active.
-            if expected_version == 0 {
-                request.expected_version = old.version;
-            }
-        }
+
+        let left_out = match only {
+            Some(name) => restrict(&mut request, name, active.as_ref(), whole)?,
+            None => Vec::new(),
+        };
+
         let wanted = request.network.clone().unwrap_or_default();
         let old_hosts = active.as_ref().map(resolved_hosts).unwrap_or_default();
         let reserved = changed_reservations(&old_hosts, &resolved_hosts(&wanted));
+
         let planned = access
             .call(async |mut store| store.apply_network(request.clone()).await)
             .await?;
+
+        // Only a leader of release 0.1.0 leaves `counts_changes` unset.
         if !planned.counts_changes && wanted.classes.iter().any(|class| !class.test.is_empty()) {
             let message =
                 "the leader runs release 0.1.0, which drops class `test` keys; upgrade it first";
             return Err(Failure::new(ExitKind::Refused, message));
         }
+
         let mut change = AppliedView {
             left_out,
             ..AppliedView::new(&planned, true)
@@ -152,6 +135,7 @@ impl Plan {
                 }
             }
         }
+
         if !planned.counts_changes
             && change
                 .differences
@@ -161,11 +145,13 @@ impl Plan {
             warnings.push(OLD_LEADER_WARNING.to_owned());
             is_uncertain = true;
         }
+
         is_disruptive |= !planned.renumbered.is_empty();
         change.takes_leases = planned.takes_leases.unwrap_or(is_disruptive)
             || is_uncertain
             || !change.unserved.is_empty();
         is_disruptive |= change.takes_leases;
+
         warnings.extend(planned.warnings);
         let file_warnings = [file.warnings.clone(), unseen_frontends(access, file).await].concat();
         let based_on = active.map_or(0, |network| network.version);
@@ -194,6 +180,7 @@ impl Plan {
                 ..self.change
             });
         }
+
         let expected_version = confirmed_version.unwrap_or(self.request.expected_version);
         let request = v1::ApplyNetworkRequest {
             dry_run: false,
@@ -211,6 +198,7 @@ impl Plan {
             mut warnings,
             ..
         } = response;
+
         warnings.retain(|warning| !self.warnings.contains(warning));
         let mut change = AppliedView {
             version,
@@ -220,11 +208,49 @@ impl Plan {
             dry_run: false,
             ..self.change
         };
+
         if !self.reserved.is_empty() {
             change.waits = waits::after_change(&access.sticky(), self.reserved).await;
         }
         Ok(change)
     }
+}
+
+/// Restricts `request` to one relationship's part of `whole`. Returns the changes that are left out.
+fn restrict(
+    request: &mut v1::ApplyNetworkRequest,
+    name: &str,
+    active: Option<&v1::Network>,
+    whole: v1::Network,
+) -> Result<Vec<String>, Failure> {
+    let refused =
+        |why: String| Failure::new(ExitKind::Configuration, format!("--only {name}: {why}"));
+    let old = active.ok_or_else(|| {
+        refused("there is no network configuration yet; apply the whole file".into())
+    })?;
+    let part = only::merge(name, &as_file(old)?.config.to_wire(), &whole).map_err(refused)?;
+
+    // If the merged configuration is invalid, the store reports the error.
+    let left_out = match (
+        resolve_against(old, part.clone()),
+        resolve_against(old, whole),
+    ) {
+        (Ok(part), Ok(whole)) => differences(&part, &whole),
+        _ => Vec::new(),
+    };
+
+    request.network = Some(part);
+    // The file does not describe the merged configuration.
+    request.source.clear();
+    request.note = format!("{} (only {name})", request.note)
+        .trim_start()
+        .to_owned();
+
+    // The rest of the configuration was copied from this version, so it must still be active.
+    if request.expected_version == 0 {
+        request.expected_version = old.version;
+    }
+    Ok(left_out)
 }
 
 fn changed_reservations(old: &[v1::Host], new: &[v1::Host]) -> Vec<v1::Prefix> {
@@ -258,19 +284,19 @@ async fn unseen_frontends(access: &StoreAccess, file: &Checked<NetworkConfig>) -
         stale: false,
         latest: false,
     };
-    let response = access
+    let Ok(response) = access
         .call(async |mut store| store.list_frontends(request).await)
-        .await;
+        .await
+    else {
+        return Vec::new();
+    };
+
     // The list includes frontends that are configured but have no session yet.
-    let has_session = |frontend: &v1::FrontendInfo| frontend.epoch != 0;
-    let seen = response.map(|response| {
-        response
-            .frontends
-            .into_iter()
-            .filter(has_session)
-            .map(|f| f.name)
-            .collect()
-    });
-    seen.map(|seen| file.unseen_frontends(&seen))
-        .unwrap_or_default()
+    let seen = response
+        .frontends
+        .into_iter()
+        .filter(|frontend| frontend.epoch != 0)
+        .map(|frontend| frontend.name)
+        .collect();
+    file.unseen_frontends(&seen)
 }

@@ -20,15 +20,18 @@ pub(super) async fn check(
         .call(async |mut store| store.list_frontends(request).await)
         .await?
         .frontends;
+
     // Listing thousands of pools takes a busy store seconds, so do it only if their leases could matter.
     if lines(old, new, &sessions, &|_| 1).is_empty() {
         return Ok(Vec::new());
     }
+
     let request = v1::ListPoolsRequest::default();
     let pools = access
         .call(async |mut store| store.list_pools(request).await)
         .await?
         .pools;
+
     let mut active = BTreeMap::<&str, u64>::new();
     for pool in &pools {
         let count = pool
@@ -38,6 +41,7 @@ pub(super) async fn check(
         *active.entry(configured_name(&pool.name)).or_default() +=
             count.map_or(0, |count| count.count);
     }
+
     Ok(lines(old, new, &sessions, &|pool| {
         active.get(pool).copied().unwrap_or(0)
     }))
@@ -61,28 +65,28 @@ fn lines(
     sessions: &[v1::FrontendInfo],
     active_in: &dyn Fn(&str) -> u64,
 ) -> Vec<String> {
-    // The store rejects frontends missing from the active configuration, so they may be running although they appear
-    // down.
-    let before = old.to_wire();
-    let is_unconfigured = |name: &String| {
-        !before
-            .relationships
-            .iter()
-            .any(|r| r.primary == *name || r.secondary == *name)
-            && !before.auto.iter().any(|auto| auto.frontends.contains(name))
-    };
-    let open = sessions.iter().filter(|s| {
-        s.current
-            && (s.live || is_unconfigured(&s.name))
-            && !(s.draining || s.closed || s.ended || s.declared_down)
-    });
-    let running: BTreeSet<&str> = open.map(|session| session.name.as_str()).collect();
+    let running = running_frontends(old.to_wire(), sessions);
     let wire = new.to_wire();
-    let (served_before, served_now) = (relationships_by_pool(before), relationships_by_pool(wire));
-    let line = |subject: &str, frontends: Vec<&str>, relationship: Option<&str>| {
+    let served_before = relationships_by_pool(old.to_wire());
+    let served_now = relationships_by_pool(wire);
+
+    // Each relationship, and then `[auto]`, which has no name.
+    let mut servers: Vec<(Option<&str>, Vec<&str>)> = Vec::new();
+    for r in &wire.relationships {
+        let mut partners = vec![r.primary.as_str(), r.secondary.as_str()];
+        partners.retain(|name| !name.is_empty());
+        servers.push((Some(r.name.as_str()), partners));
+    }
+    if let Some(auto) = &wire.auto {
+        servers.push((None, auto.frontends.iter().map(String::as_str).collect()));
+    }
+
+    let mut lines = Vec::new();
+    for (relationship, frontends) in servers {
         if frontends.iter().any(|name| running.contains(name)) {
-            return None;
+            continue;
         }
+
         // Pools are matched by their addresses, since their names may have changed.
         let mut successors = Vec::new();
         for pool in &new.pools {
@@ -91,78 +95,114 @@ fn lines(
             }
         }
         successors.sort_unstable();
-        let is_kept = |name: &String| name.is_empty() || frontends.contains(&name.as_str());
-        let mut leases = 0;
-        for pool in &old.pools {
-            let next = successors.partition_point(|(_, last)| *last < pool.geometry.first_bits());
-            let has_successor = successors
-                .get(next)
-                .is_some_and(|(first, _)| *first <= pool.geometry.last_bits());
-            // If a pool keeps its frontends, their outage is not caused by this change.
-            let keeps_frontends = match served_before.get(pool.name.as_str()) {
-                Some(r) => is_kept(&r.primary) && is_kept(&r.secondary),
-                None => before
-                    .auto
-                    .iter()
-                    .flat_map(|auto| &auto.frontends)
-                    .all(is_kept),
+
+        let leases = moved_leases(old, &served_before, &successors, &frontends, active_in);
+        if leases > 0 {
+            let subject = match relationship {
+                Some(name) => format!("relationship {name}"),
+                None => "auto".to_owned(),
             };
-            if has_successor && !keeps_frontends {
-                leases += active_in(&pool.name);
-            }
-        }
-        let names = frontends.join(", ");
-        (leases > 0).then(|| {
-            format!(
+            let names = frontends.join(", ");
+            lines.push(format!(
                 "{subject}: clients will have no server ({leases} leases) because none of its frontends \
                  ({names}) is serving; check the names or start a frontend"
-            )
-        })
-    };
-    let configured = wire.relationships.iter().filter_map(|r| {
-        let partners = [r.primary.as_str(), &r.secondary]
-            .into_iter()
-            .filter(|name| !name.is_empty());
-        line(
-            &format!("relationship {}", r.name),
-            partners.collect(),
-            Some(&r.name),
-        )
-    });
-    let auto = wire.auto.as_ref().and_then(|auto| {
-        line(
-            "auto",
-            auto.frontends.iter().map(String::as_str).collect(),
-            None,
-        )
-    });
+            ));
+        }
+    }
+
+    lines.extend(restricted_links(old, new, active_in));
+    lines
+}
+
+/// The frontends that are serving, or that may start to once a network names them.
+fn running_frontends<'s>(
+    active: &v1::Network,
+    sessions: &'s [v1::FrontendInfo],
+) -> BTreeSet<&'s str> {
+    let mut running = BTreeSet::new();
+    for session in sessions {
+        let name = &session.name;
+        let is_configured = active
+            .relationships
+            .iter()
+            .any(|r| r.primary == *name || r.secondary == *name)
+            || active.auto.iter().any(|auto| auto.frontends.contains(name));
+        // The store rejects frontends missing from the active configuration, so they may be running although they
+        // appear down.
+        let may_be_up = session.live || !is_configured;
+        let is_leaving =
+            session.draining || session.closed || session.ended || session.declared_down;
+
+        if session.current && may_be_up && !is_leaving {
+            running.insert(name.as_str());
+        }
+    }
+    running
+}
+
+/// Counts the leases of the old pools that overlap `successors`, and that `frontends` take over from other frontends.
+/// `successors` has the first and last address of each new pool, in order.
+fn moved_leases(
+    old: &Network,
+    served_before: &BTreeMap<&str, &v1::Relationship>,
+    successors: &[(u128, u128)],
+    frontends: &[&str],
+    active_in: &dyn Fn(&str) -> u64,
+) -> u64 {
+    let before = old.to_wire();
+    let is_kept = |name: &String| name.is_empty() || frontends.contains(&name.as_str());
+
+    let mut leases = 0;
+    for pool in &old.pools {
+        let next = successors.partition_point(|(_, last)| *last < pool.geometry.first_bits());
+        let has_successor = successors
+            .get(next)
+            .is_some_and(|(first, _)| *first <= pool.geometry.last_bits());
+
+        // If a pool keeps its frontends, their outage is not caused by this change.
+        let keeps_frontends = match served_before.get(pool.name.as_str()) {
+            Some(r) => is_kept(&r.primary) && is_kept(&r.secondary),
+            None => before
+                .auto
+                .iter()
+                .flat_map(|auto| &auto.frontends)
+                .all(is_kept),
+        };
+
+        if has_successor && !keeps_frontends {
+            leases += active_in(&pool.name);
+        }
+    }
+    leases
+}
+
+/// A warning for each link that has leases and would serve fewer classes of clients.
+fn restricted_links(old: &Network, new: &Network, active_in: &dyn Fn(&str) -> u64) -> Vec<String> {
     let mut active_on_link = BTreeMap::<LinkId, u64>::new();
     for pool in &old.pools {
         *active_on_link.entry(pool.link).or_default() += active_in(&pool.name);
     }
-    let restricted = new
-        .links
-        .iter()
-        .filter(|link| !link.classes.is_empty())
-        .filter_map(|link| {
-            let was = old.link_named(&link.name)?;
-            let admits_fewer = was.classes.is_empty()
-                || was
-                    .classes
-                    .iter()
-                    .any(|class| !link.classes.contains(class));
-            if !admits_fewer {
-                return None;
-            }
-            let leases = *active_on_link.get(&was.id)?;
-            (leases > 0).then(|| {
-            format!(
+
+    let mut lines = Vec::new();
+    for link in new.links.iter().filter(|link| !link.classes.is_empty()) {
+        let Some(was) = old.link_named(&link.name) else {
+            continue;
+        };
+
+        let admits_fewer = was.classes.is_empty()
+            || was
+                .classes
+                .iter()
+                .any(|class| !link.classes.contains(class));
+        let leases = active_on_link.get(&was.id).copied().unwrap_or(0);
+        if admits_fewer && leases > 0 {
+            lines.push(format!(
                 "link {}: clients outside its classes can no longer renew (up to {leases} leases)",
                 link.name
-            )
-        })
-        });
-    configured.chain(auto).chain(restricted).collect()
+            ));
+        }
+    }
+    lines
 }
 
 #[cfg(test)]

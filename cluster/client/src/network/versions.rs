@@ -18,6 +18,7 @@ pub async fn fetch_version(
     let network = access
         .call(async |mut store| store.show_network(request).await)
         .await?;
+
     if version != 0 && network.version != version {
         let message =
             "the responding store node runs an older release that does not keep earlier versions";

@@ -72,6 +72,7 @@ impl AppliedView {
             reserved: change.reserved,
         };
         let changes = response.changes.iter().map(change).collect();
+
         Self {
             version: response.version,
             dry_run,
@@ -118,13 +119,19 @@ fn pool_changes(view: &AppliedView) -> impl Iterator<Item = String> {
              on renewal)",
             change.reserved
         );
+
         let parts = [
             (change.run_out, run_out),
             (change.other_server, other_server),
             (change.by_class, by_class),
             (change.reserved, reserved),
         ];
-        let parts: Vec<String> = parts.into_iter().filter(|part| part.0 > 0).map(|part| part.1).collect();
-        format!("pool {}: of {} leases, {}", change.pool, change.leases, parts.join("; "))
+        let mut texts = Vec::new();
+        for (count, text) in parts {
+            if count > 0 {
+                texts.push(text);
+            }
+        }
+        format!("pool {}: of {} leases, {}", change.pool, change.leases, texts.join("; "))
     })
 }

@@ -34,6 +34,7 @@ pub async fn each_line(
     let client = client.as_ref().map(Into::into);
     let until = Instant::now() + duration;
     let mut broken_at: Option<Instant> = None;
+
     loop {
         let left = until.saturating_duration_since(Instant::now());
         let span_ms = u64::try_from(left.as_millis()).unwrap_or(u64::MAX);
@@ -41,6 +42,7 @@ pub async fn each_line(
         if span_ms == 0 && broken_at.is_some() {
             return Ok(());
         }
+
         let request = v1::TraceRequest {
             client: client.clone(),
             span_ms,
@@ -61,6 +63,7 @@ pub async fn each_line(
             }
             Err(error) => return Err(error.into()),
         };
+
         broken_at = Some(Instant::now());
         on_line(&Line::Interrupted { reason: why }).await?;
     }
@@ -91,6 +94,7 @@ async fn follow(
             }
             Err(status) => return Err(Failure::other(status.message())),
         };
+
         if let Some(line) = Line::from_proto(&response) {
             on_line(&line).await?;
         }

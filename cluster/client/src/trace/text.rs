@@ -37,6 +37,7 @@ fn event_block(event: &Event) -> String {
             let _ = write!(out, "\n    {label:<9} {value}");
         }
     };
+
     field("decision", decision(event));
     field("client", client(event));
     for relay in &event.relays {
@@ -64,6 +65,7 @@ fn header(event: &Event) -> String {
         event.frontend,
         event.number
     );
+
     if let Some(follows) = event.follows {
         let _ = write!(out, " (after #{follows})");
     }
@@ -108,6 +110,7 @@ fn decision(event: &Event) -> String {
         other => other,
     }
     .to_owned();
+
     if let Some(answer) = &event.answer {
         let rapid = if event.rapid_reply {
             " (rapid commit)"
@@ -121,6 +124,7 @@ fn decision(event: &Event) -> String {
         };
         let _ = write!(out, " with {answer}{rapid}");
     }
+
     match (event.reason.as_str(), event.text.as_str()) {
         ("", "") => {}
         (reason, "") => {
@@ -133,6 +137,7 @@ fn decision(event: &Event) -> String {
             let _ = write!(out, ": {text} ({reason})");
         }
     }
+
     if let Some(status) = &event.status {
         let _ = write!(out, "; status {} {}", status.code, status.text);
     }
@@ -187,6 +192,7 @@ fn requested(event: &Event) -> String {
             )
         })
         .collect();
+
     if event.rapid_commit {
         parts.push("rapid commit".to_owned());
     }
@@ -200,6 +206,7 @@ fn link(event: &Event) -> String {
     let Some(link) = &event.link else {
         return String::new();
     };
+
     let by = event
         .link_by
         .as_ref()
@@ -233,23 +240,25 @@ fn lease(lease: &Lease) -> String {
     let Some(answer) = &lease.answer else {
         return lease.lease.clone();
     };
+
+    let what = match answer.what.as_str() {
+        "left" => "not extended",
+        "given again" => "reassigned",
+        other => other,
+    };
+    let range = match answer.range.as_str() {
+        "own" => "in this frontend's range".to_owned(),
+        "closed" => "in a closed range".to_owned(),
+        "nobody" => "not in a granted range".to_owned(),
+        partner => format!("in {partner}'s range"),
+    };
+
+    let preferred = format_secs(answer.preferred_secs);
+    let valid = format_secs(answer.valid_secs);
     let pool = answer.pool.as_deref().unwrap_or("none");
     format!(
-        "{} {}, preferred {}, valid {}, pool {pool}, {}",
-        lease.lease,
-        match answer.what.as_str() {
-            "left" => "not extended",
-            "given again" => "reassigned",
-            other => other,
-        },
-        format_secs(answer.preferred_secs),
-        format_secs(answer.valid_secs),
-        match answer.range.as_str() {
-            "own" => "in this frontend's range".to_owned(),
-            "closed" => "in a closed range".to_owned(),
-            "nobody" => "not in a granted range".to_owned(),
-            partner => format!("in {partner}'s range"),
-        }
+        "{} {what}, preferred {preferred}, valid {valid}, pool {pool}, {range}",
+        lease.lease
     )
 }
 
@@ -285,6 +294,8 @@ fn format_secs(secs: u32) -> String {
 
 fn time_of_day(wall_ms: u64) -> String {
     let ms = wall_ms % DAY_MS;
-    let (hours, minutes, seconds) = (ms / 3_600_000, ms / 60_000 % 60, ms / 1000 % 60);
+    let hours = ms / 3_600_000;
+    let minutes = ms / 60_000 % 60;
+    let seconds = ms / 1000 % 60;
     format!("{hours:02}:{minutes:02}:{seconds:02}.{:03}", ms % 1000)
 }

@@ -230,6 +230,7 @@ fn ia(raw: &v1::TraceIa, is_answer: bool) -> Ia {
             range: escape(&lease.range),
         }),
     };
+
     Ia {
         kind: match v1::IaKind::try_from(raw.kind) {
             Ok(v1::IaKind::Na) => "ia_na",

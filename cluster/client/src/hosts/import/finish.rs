@@ -35,6 +35,7 @@ impl Import<'_> {
             }
         }
 
+        // Rows that only exchange addresses remove nothing, so they need no review.
         let exchanges = plan.groups.extract_if(.., |group| {
             group.removed.is_empty() && group.lost.is_empty()
         });
@@ -45,6 +46,9 @@ impl Import<'_> {
         {
             self.held_removals = inventory.review(&plan, reader, text);
         }
+
+        // Renames come first, then groups in which a host loses addresses, then plain removals.
+        // A refusal in one step holds back the later ones.
         if self.may_remove() {
             let renames = plan.groups.extract_if(.., |group| group.lost.is_empty());
             self.apply_groups(renames.collect()).await?;
@@ -70,7 +74,7 @@ impl Import<'_> {
         Ok(())
     }
 
-    /// A refused row may stand for any host that the file seems to lack.
+    /// Nothing is removed after a refused row, since that row may describe any host that the file seems to lack.
     fn may_remove(&self) -> bool {
         self.held_removals.is_none() && self.totals.refused_count == 0
     }
@@ -107,7 +111,7 @@ impl Import<'_> {
         ))
     }
 
-    /// Sends many groups in each atomic request. If it fails, those that are not at fault are retried.
+    /// Sends many groups in each atomic request. If a request fails, the groups that did not cause that are sent again.
     async fn apply_groups(&mut self, mut groups: VecDeque<Group>) -> Result<(), AdminError> {
         while !groups.is_empty() {
             let batch = take_batch(&mut groups);
@@ -130,6 +134,7 @@ impl Import<'_> {
                 continue;
             }
 
+            // The results are those of all rows, followed by those of all removals.
             let row_count = batch.iter().map(|group| group.rows.len()).sum();
             let mut of_rows = response.results.iter();
             let mut of_removals = response.results.iter().skip(row_count);
@@ -159,6 +164,7 @@ impl Import<'_> {
                 .collect(),
             ..self.request(&rows)
         };
+
         if let Some(preview) = &mut self.preview {
             // A dry run can be cancelled only when it yields.
             tokio::task::yield_now().await;
@@ -210,6 +216,7 @@ impl Import<'_> {
                         .await?
                 }
             };
+
             for (name, reason) in self.totals.count(names, response) {
                 self.refuse(None, name, &format!("not removed: {reason}"));
             }

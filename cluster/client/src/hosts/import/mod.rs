@@ -116,6 +116,7 @@ pub async fn import(
         copied_max,
         ..
     } = *options;
+
     let mut reader = HostReader::new(text, is_guessed).map_err(|why| file_error(file, &why))?;
     // No valid host is this short, so such a file would only be refused row by row.
     let objects_max = (text.len() / HOST_BYTES_MIN).max(LISTED_MAX);
@@ -125,6 +126,7 @@ pub async fn import(
             "most of the file's objects are too short to be host reservations",
         ));
     }
+
     let wire = access
         .call(async |mut store| store.show_network(v1::ShowNetworkRequest::default()).await)
         .await?;
@@ -135,6 +137,7 @@ pub async fn import(
     })?;
     reader.set_network(&network);
     let mut notation = HostNotation::new(&wire.definitions);
+
     let inventory = match &options.sync {
         Some(sync) => {
             Some(Inventory::load(access, sync, HostNotation::new(&wire.definitions)).await?)
@@ -146,14 +149,9 @@ pub async fn import(
     } else {
         None
     };
-    let lines = text.bytes().filter(|byte| *byte == b'\n').count();
-    let bar = file.map_or_else(ProgressBar::hidden, |_| ProgressBar::new(lines as u64));
-    let bar = bar.with_finish(ProgressFinish::AndClear);
-    if let Ok(style) =
-        ProgressStyle::with_template("{bar:24} {human_pos} of {human_len} rows, {eta} left")
-    {
-        bar.set_style(style);
-    }
+
+    let bar = progress_bar(file, text);
+
     let mut import = Import {
         access,
         options,
@@ -167,6 +165,7 @@ pub async fn import(
         held_removals: None,
     };
     let sent = import.put_all(&mut reader, &mut notation, text).await;
+
     let Import {
         mut totals,
         preview,
@@ -176,7 +175,8 @@ pub async fn import(
     } = import;
     drop(bar);
     if let Err(error) = sent {
-        let (mut failure, accepted) = (Failure::from(error), totals.accepted());
+        let accepted = totals.accepted();
+        let mut failure = Failure::from(error);
         if accepted > 0 {
             failure.message += &format!(
                 "\n{accepted} host reservations were imported. Run the import again to add the rest."
@@ -188,19 +188,22 @@ pub async fn import(
         let why = "the file has no host reservations, so --sync would remove all of the source's; check the export";
         return Err(file_error(file, why));
     }
+
     let mut warnings = reader.warnings();
-    // Otherwise the held removals are the import's error.
+    // If no row was refused, the held removals are reported as the import's error instead.
     if totals.refused_count > 0
         && let Some(held) = &held_removals
     {
         warnings.push(Warning::new(None, &held.message));
     }
+
     totals.skipped = reader.skipped;
     totals.refused.sort_by_key(|refusal| refusal.line);
     let mut changes = preview.map(|preview| preview.differences);
     if let Some(changes) = &mut changes {
         changes.sort_by_key(|change| change.line);
     }
+
     Ok(ImportReport {
         totals,
         dry_run,
@@ -210,20 +213,33 @@ pub async fn import(
     })
 }
 
+/// A bar that counts the lines of `text`. It is hidden if there is no file name.
+fn progress_bar(file: Option<&Path>, text: &str) -> ProgressBar {
+    let lines = text.bytes().filter(|byte| *byte == b'\n').count();
+    let bar = file.map_or_else(ProgressBar::hidden, |_| ProgressBar::new(lines as u64));
+    let bar = bar.with_finish(ProgressFinish::AndClear);
+
+    if let Ok(style) =
+        ProgressStyle::with_template("{bar:24} {human_pos} of {human_len} rows, {eta} left")
+    {
+        bar.set_style(style);
+    }
+    bar
+}
+
 impl Import<'_> {
     fn refuse(&mut self, line: Option<usize>, name: &str, reason: &str) {
         self.totals.refused_count += 1;
         if self.totals.refused_count > LISTED_MAX {
             return;
         }
+
         let refusal = Refusal::new(line, name, reason);
         if let Some(file) = self.options.file
             && self.totals.refused_count <= PRINTED_MAX
         {
-            let (file, line) = (
-                file.display(),
-                line.map(|line| format!(":{line}")).unwrap_or_default(),
-            );
+            let file = file.display();
+            let line = line.map(|line| format!(":{line}")).unwrap_or_default();
             self.bar
                 .suspend(|| output::eprint(format_args!("{file}{line}: {}", refusal.text())));
         }
@@ -239,16 +255,13 @@ impl Import<'_> {
     ) -> Result<(), AdminError> {
         self.put(std::iter::from_fn(|| reader.next_row(notation)))
             .await?;
+
         if let Some(mut names) = reader.unique_names() {
             let visit = |info: v1::HostInfo| {
                 if let Some(host) = &info.host {
-                    names.add_existing(
-                        host,
-                        self.options
-                            .sync
-                            .as_ref()
-                            .is_some_and(|sync| sync.source == host.inventory),
-                    );
+                    let sync = self.options.sync.as_ref();
+                    let is_managed = sync.is_some_and(|sync| sync.source == host.inventory);
+                    names.add_existing(host, is_managed);
                 }
                 true
             };
@@ -265,6 +278,7 @@ impl Import<'_> {
             self.put(conflicts.into_iter().rev().map(|(row, _)| (row, None)))
                 .await?;
         }
+
         self.finish(reader, text).await
     }
 
@@ -293,6 +307,7 @@ impl Import<'_> {
                 .preview
                 .as_mut()
                 .map(|preview| preview.put(&sent, &request));
+
             let send = async {
                 match previewed {
                     Some(response) => Ok(response),
@@ -304,6 +319,7 @@ impl Import<'_> {
                     }
                 }
             };
+
             let response;
             (response, next) = tokio::join!(send, self.read_chunk(&mut rows));
             self.conflicts.extend(self.totals.count(chunk, response?));
@@ -316,7 +332,8 @@ impl Import<'_> {
         &mut self,
         rows: impl Iterator<Item = (Row, Option<String>)>,
     ) -> Option<Vec<Row>> {
-        let (mut chunk, mut bytes) = (Vec::new(), 0);
+        let mut chunk = Vec::new();
+        let mut bytes = 0;
         for (at, (row, error)) in rows.enumerate() {
             if at.is_multiple_of(ROWS_PER_YIELD) {
                 tokio::task::yield_now().await;
@@ -331,8 +348,12 @@ impl Import<'_> {
                 break;
             }
         }
-        chunk.first()?;
+
+        if chunk.is_empty() {
+            return None;
+        }
         self.bar.inc(chunk.len() as u64);
+
         let mut valid = Vec::with_capacity(chunk.len());
         let checked = self.network.check_hosts(chunk.iter().map(|row| &*row.host));
         for (checked, mut row) in checked.into_iter().zip(chunk) {
@@ -343,6 +364,7 @@ impl Import<'_> {
                     Err(Vec::from_iter(errors.iter().map(ToString::to_string)).join("; "))
                 }
             };
+
             match effect {
                 Ok(Effect::Update) => valid.push(row),
                 Ok(Effect::Reduce) => self.reducing.push((
