@@ -21,7 +21,10 @@ pub(crate) struct LeaseLoss {
 
 impl LeaseLoss {
     pub(crate) fn is_refused(&self, store: &StoreArguments) -> Result<bool, Failure> {
-        Ok(self.refuse_lease_loss || !self.allow_lease_loss && store.profile()?.refuse_lease_loss)
+        Ok(
+            self.refuse_lease_loss
+                || (!self.allow_lease_loss && store.profile()?.refuse_lease_loss),
+        )
     }
 }
 
@@ -56,6 +59,7 @@ pub(crate) fn safety_override(
         store.source()?
     ));
     let risk = output::sanitize(risk);
+
     let Some(terminal) = output::terminal() else {
         let message = format!("Nothing was changed. {effect} {risk}, then add --i-made-sure.");
         return Err(Failure::usage(message));

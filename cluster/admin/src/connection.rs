@@ -78,6 +78,7 @@ impl StoreArguments {
         let security = security
             .open()
             .map_err(|error| Failure::new(ExitKind::Configuration, error))?;
+
         let access = StoreAccess::new(store, security).interactive();
         // `--store` selects particular nodes.
         Ok(if self.store.is_empty() {
@@ -97,26 +98,27 @@ impl StoreArguments {
     /// In order of precedence: `-c` or `--store`, `--context`, `LEASEHOLD_CONTEXT`, `context use`, the package's
     /// profile.
     pub fn source(&self) -> Result<&ProfileSource, Failure> {
-        let find = || {
-            Ok(match (self.explicit_source(), &self.context) {
-                (Some(given), None) => given,
-                (Some(given), Some(name)) => {
-                    let message =
-                        format!("cannot use both {given} and context {name}; specify only one");
-                    return Err(Failure::usage(message));
-                }
-                (None, Some(name)) => ProfileSource::Context(name.clone()),
-                (None, None) => match Contexts::selected()? {
-                    Some(name) => ProfileSource::Context(name),
-                    None => default_profile(Path::new(PACKAGE_DIR))
-                        .map_or(ProfileSource::Options(Vec::new()), ProfileSource::File),
-                },
-            })
-        };
         self.source
-            .get_or_init(find)
+            .get_or_init(|| self.find_source())
             .as_ref()
             .map_err(Failure::clone)
+    }
+
+    fn find_source(&self) -> Result<ProfileSource, Failure> {
+        Ok(match (self.explicit_source(), &self.context) {
+            (Some(given), None) => given,
+            (Some(given), Some(name)) => {
+                let message =
+                    format!("cannot use both {given} and context {name}; specify only one");
+                return Err(Failure::usage(message));
+            }
+            (None, Some(name)) => ProfileSource::Context(name.clone()),
+            (None, None) => match Contexts::selected()? {
+                Some(name) => ProfileSource::Context(name),
+                None => default_profile(Path::new(PACKAGE_DIR))
+                    .map_or(ProfileSource::Options(Vec::new()), ProfileSource::File),
+            },
+        })
     }
 
     /// Prints the active context, if any, since a modifying command may not show it on its command line.
@@ -129,16 +131,19 @@ impl StoreArguments {
     /// Like [`Self::access`], but first bootstraps a new site ([`FirstStart::run`]) and renews the certificate.
     pub fn access_or_bootstrap(&self) -> Result<StoreAccess, Failure> {
         let access = self.access()?;
-        self.profile_file()?
-            .map_or(Ok(()), |file| FirstStart::of(&file).run(&access))?;
+        if let Some(file) = self.profile_file()? {
+            FirstStart::of(&file).run(&access)?;
+        }
         keep_profile_renewed(&access);
         Ok(access.wait_for_start())
     }
 
     /// Ensures that no later command bootstraps a cluster.
     pub(crate) fn cancel_first_start(&self) -> Result<(), Failure> {
-        self.profile_file()?
-            .map_or(Ok(()), |file| FirstStart::of(&file).remove().map(drop))
+        if let Some(file) = self.profile_file()? {
+            FirstStart::of(&file).remove()?;
+        }
+        Ok(())
     }
 
     fn profile_file(&self) -> Result<Option<PathBuf>, Failure> {
@@ -175,6 +180,7 @@ impl StoreArguments {
                 None => Ok(SecurityConfig::InsecureLoopback),
             };
         }
+
         match (&self.ca, &self.cert, &self.key) {
             (Some(ca), Some(cert), Some(key)) => Ok(SecurityConfig::Tls(TlsFiles {
                 ca: ca.clone(),

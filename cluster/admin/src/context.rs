@@ -125,6 +125,7 @@ fn add(
         let message = "no cluster specified; pass a profile with -c FILE, or --store with --ca, --cert and --key";
         return Err(Failure::usage(message));
     };
+
     // Validate the profile and certificate now rather than on first use.
     store.access()?;
 
@@ -157,19 +158,25 @@ fn add(
             std::fs::File::create_new(file)?.write_all(text.as_bytes())
         })?;
     }
+
     Ok(format!(
         "Added context {name}. To switch to it, run `leasehold context use {name}`."
     ))
 }
 
 fn switch_to(contexts: &Contexts, name: Option<&str>) -> Result<String, Failure> {
-    name.map(|name| contexts.profile(name)).transpose()?;
+    if let Some(name) = name {
+        // Fails if there is no such context.
+        contexts.profile(name)?;
+    }
     contexts.set_current(name)?;
+
     if let Some(other) = Contexts::selected()?.filter(|selected| Some(selected.as_str()) != name) {
         output::eprint(format_args!(
             "warning: this shell will keep using context `{other}` until you unset {CONTEXT_ENV}"
         ));
     }
+
     Ok(name.map_or_else(
         || "No context is in use.".to_owned(),
         |name| format!("Switched to context {name}."),

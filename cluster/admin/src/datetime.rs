@@ -38,21 +38,22 @@ fn parse_in(text: &str, now: Timestamp, zone: &TimeZone) -> Result<TimeSpan, Str
             .unambiguous()
             .map_err(ambiguous)
     };
+
     if let Some(first) = parse_log_formats(text) {
-        let length = SignedDuration::from_secs(if text.matches(':').count() == 1 {
-            60
-        } else {
-            1
-        });
+        let has_seconds = text.matches(':').count() != 1;
+        let length = SignedDuration::from_secs(if has_seconds { 1 } else { 60 });
         return Ok(between(
             first,
             first.checked_add(length).map_err(|_| invalid())?,
         ));
     }
+
     let with_zone = text
         .replace(" UTC", "Z")
         .replace(" +", "+")
         .replace(" -", "-");
+
+    // The length of the time of day gives its precision: `14`, `1430` or `14:30`, or else seconds.
     let time_of_day = with_zone
         .split_once(['T', 't', ' '])
         .and_then(|(_, time)| time.split(['+', '-', 'Z', 'z']).next());
@@ -61,11 +62,13 @@ fn parse_in(text: &str, now: Timestamp, zone: &TimeZone) -> Result<TimeSpan, Str
         Some(4 | 5) => 60,
         _ => 1,
     });
-    let (first, next) = if let Ok(ago) = parse_duration(if text == "now" {
+
+    let duration_text = if text == "now" {
         "0s"
     } else {
         text.trim_end_matches(" ago")
-    }) {
+    };
+    let (first, next) = if let Ok(ago) = parse_duration(duration_text) {
         let first = now.checked_sub(ago).map_err(|_| invalid())?;
         (first, first.checked_add(SignedDuration::from_secs(1)))
     } else if let Ok(first) = with_zone.parse::<Timestamp>() {
@@ -88,12 +91,14 @@ fn parse_log_formats(text: &str) -> Option<Timestamp> {
     if let Some(secs) = text.strip_prefix('@') {
         return Timestamp::from_second(secs.parse().ok()?).ok();
     }
+
     let text = text.trim_start_matches('[').trim_end_matches(']');
     // RFC 2822 allows any zone name, and jiff treats unknown ones as UTC.
     let zone = text.split(" (").next()?.rsplit(' ').next()?;
     if !zone.starts_with(['+', '-']) && !["GMT", "UT", "UTC"].contains(&zone) {
         return None;
     }
+
     let mail = jiff::fmt::rfc2822::DateTimeParser::new().parse_timestamp(text);
     mail.or_else(|_| Timestamp::strptime("%d/%b/%Y:%H:%M:%S %z", text))
         .ok()

@@ -57,10 +57,13 @@ impl RowFilter {
             return Ok(true);
         }
         let row = serde_json::to_value(row).map_err(Failure::other)?;
+
         // No short-circuit, so that an unknown field is reported even if another condition rejects the row.
-        self.conditions
-            .iter()
-            .try_fold(true, |all, condition| Ok(condition.matches(&row)? && all))
+        let mut is_match = true;
+        for condition in &self.conditions {
+            is_match &= condition.matches(&row)?;
+        }
+        Ok(is_match)
     }
 
     /// Returns the matching rows.
@@ -68,12 +71,13 @@ impl RowFilter {
         &self,
         rows: impl IntoIterator<Item = V>,
     ) -> Result<Vec<V>, Failure> {
-        let select = |row: V| {
-            self.matches(&row)
-                .map(|is_kept| is_kept.then_some(row))
-                .transpose()
-        };
-        rows.into_iter().filter_map(select).collect()
+        let mut kept = Vec::new();
+        for row in rows {
+            if self.matches(&row)? {
+                kept.push(row);
+            }
+        }
+        Ok(kept)
     }
 }
 
@@ -115,6 +119,7 @@ impl Condition {
             );
             return Err(Failure::usage(message));
         };
+
         // DUIDs and MAC addresses match in any notation.
         let is_hex = self
             .path
@@ -125,6 +130,7 @@ impl Condition {
         } else {
             None
         };
+
         let either = |spelling: &str, test: fn(&str, &str) -> bool| {
             test(spelling, &self.value)
                 || digits
@@ -132,6 +138,7 @@ impl Condition {
                     .is_some_and(|digits| test(&spelling.replace(':', ""), digits))
         };
         let is = |spelling: &str| either(spelling, |text, value| text == value);
+
         Ok(match self.operator {
             Operator::Equals => any(row, &self.path, &is),
             Operator::NotEquals => !any(row, &self.path, &is),

@@ -49,16 +49,19 @@ pub fn run(command: &AdminCommand) -> Result<(), Failure> {
         None => action.kind(),
     };
     kind.check(global)?;
+
     if let Action::Backup(backup) = action
         && backup.check
     {
         return output::print(global.render(&backup.check()?, backup::valid_message)?);
     }
+
     let access = global.store.access_or_bootstrap()?;
     let runtime = runtime()?;
     if let Some(interval) = global.watch {
         return runtime.block_on(watch::run(global, &access, action, interval));
     }
+
     if kind == CommandKind::Mutation || matches!(action, Action::Backup(_)) {
         global.store.print_context();
     }
@@ -66,6 +69,7 @@ pub fn run(command: &AdminCommand) -> Result<(), Failure> {
     if !text.is_empty() {
         output::print(text.trim_end_matches('\n'))?;
     }
+
     if matches!(action, Action::Status { .. }) {
         runtime.block_on(access.probe_all());
     }

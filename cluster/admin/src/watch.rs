@@ -26,6 +26,7 @@ pub(crate) async fn run(
         action,
         Action::Events { .. } | Action::Conflicts { .. } | Action::Audit { .. }
     );
+
     let mut result = Ok(execute(global, &access, action).await?);
     loop {
         match (output::terminal_size(), result) {
@@ -47,6 +48,7 @@ pub(crate) async fn run(
             }
             (_, Err(failure)) => output::eprint(failure),
         }
+
         tokio::time::sleep(interval).await;
         result = match execute(global, &access, action).await {
             // Keep polling if the store is unreachable or a lease is not found: both may be temporary.
@@ -59,7 +61,8 @@ pub(crate) async fn run(
 }
 
 /// The lines that fit on a screen. One line is left for the cursor, so that nothing scrolls.
-fn screen(title: &str, text: &str, (width, height): (u16, u16), newest_last: bool) -> Vec<String> {
+fn screen(title: &str, text: &str, size: (u16, u16), newest_last: bool) -> Vec<String> {
+    let (width, height) = size;
     let mut lines: Vec<&str> = text.trim_end().lines().collect();
     let room = usize::from(height).saturating_sub(3).max(2);
     let more = format!(
@@ -67,6 +70,8 @@ fn screen(title: &str, text: &str, (width, height): (u16, u16), newest_last: boo
         (lines.len() + 1).saturating_sub(room)
     );
     if lines.len() > room {
+        // Keep the header and the newest lines, or else the first lines. The note takes one line of
+        // the room.
         let omitted = if newest_last {
             1..lines.len() + 2 - room
         } else {
@@ -74,6 +79,7 @@ fn screen(title: &str, text: &str, (width, height): (u16, u16), newest_last: boo
         };
         lines.splice(omitted, [more.as_str()]);
     }
+
     let cut = |line: &str| truncate_str(&sanitize(line), width.into(), "…").into_owned();
     [title, ""].into_iter().chain(lines).map(cut).collect()
 }

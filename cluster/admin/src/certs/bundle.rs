@@ -71,23 +71,28 @@ impl Item {
 
     /// Verifies the signature as of the certificate's last valid second, so that expired certificates also match.
     pub(super) fn has_signed(&self, file: &Path) -> bool {
-        let verify = || {
-            let chain: Vec<_> = CertificateDer::pem_slice_iter(read(file).ok()?.as_bytes())
-                .flatten()
-                .collect();
-            let (certificate, intermediates) = chain.split_first()?;
-            let last = since_epoch(certificate_info(certificate).ok()?.not_after_unix_secs);
-            let mut roots = RootCertStore::empty();
-            roots.add(CertificateDer::from(&self.der[..])).ok()?;
-            let provider = Arc::new(ring::default_provider());
-            let verifier = WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider)
-                .build()
-                .ok()?;
-            verifier
-                .verify_client_cert(certificate, intermediates, UnixTime::since_unix_epoch(last))
-                .ok()
-        };
-        verify().is_some()
+        self.verify(file).is_some()
+    }
+
+    fn verify(&self, file: &Path) -> Option<()> {
+        let text = read(file).ok()?;
+        let chain: Vec<_> = CertificateDer::pem_slice_iter(text.as_bytes())
+            .flatten()
+            .collect();
+        let (certificate, intermediates) = chain.split_first()?;
+        let last = since_epoch(certificate_info(certificate).ok()?.not_after_unix_secs);
+
+        let mut roots = RootCertStore::empty();
+        roots.add(CertificateDer::from(&self.der[..])).ok()?;
+        let provider = Arc::new(ring::default_provider());
+        let verifier = WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider)
+            .build()
+            .ok()?;
+
+        verifier
+            .verify_client_cert(certificate, intermediates, UnixTime::since_unix_epoch(last))
+            .ok()?;
+        Some(())
     }
 }
 
@@ -128,7 +133,9 @@ impl Bundle {
             path: path.to_owned(),
             detail,
         };
-        let (text, end) = (read(path)?, format!("-----END {kind}-----"));
+        let text = read(path)?;
+        let end = format!("-----END {kind}-----");
+
         // A truncated last item is an error, because rewriting the file would drop it.
         let chunks = text
             .split_inclusive(end.as_str())
@@ -144,6 +151,7 @@ impl Bundle {
                 kind,
             )));
         }
+
         Ok(Self {
             path: path.to_owned(),
             items,
@@ -170,13 +178,9 @@ impl Bundle {
         if items == self.items {
             return Ok(false);
         }
-        replace(
-            &self.path,
-            &items
-                .iter()
-                .map(|item| item.pem.as_str())
-                .collect::<String>(),
-        )?;
+
+        let text: String = items.iter().map(|item| item.pem.as_str()).collect();
+        replace(&self.path, &text)?;
         self.items = items;
         Ok(true)
     }

@@ -57,10 +57,8 @@ impl CertificateAuthority {
         let key = KeyPair::generate()?;
         let secret = key.serialize_pem();
         let (certificate, list) = self_signed(cluster, key)?;
-        fs::create_dir_all(dir).map_err(|source| CertsError::File {
-            path: dir.to_owned(),
-            source,
-        })?;
+
+        fs::create_dir_all(dir).map_err(file_error(dir))?;
         write_set(&[
             (&dir.join(KEY_FILE), &secret, SECRET),
             (&dir.join(CA_FILE), &certificate, PUBLIC),
@@ -76,7 +74,8 @@ impl CertificateAuthority {
 
     /// Opens the CA whose key file is `name`. During a rotation the directory holds two CAs.
     pub(super) fn with_key(dir: &Path, name: &str) -> Result<Self, CertsError> {
-        let (cas, key_file) = (Bundle::from_ca_dir(dir)?, dir.join(name));
+        let cas = Bundle::from_ca_dir(dir)?;
+        let key_file = dir.join(name);
         let key = read_key(&key_file)?;
         let Some(own) = cas.find_by_key(&key) else {
             let detail = "the key does not match ca.pem in the same directory".to_owned();
@@ -85,6 +84,7 @@ impl CertificateAuthority {
                 detail,
             });
         };
+
         check_name("cluster name", &own.cluster)?;
         let issuer = Issuer::from_ca_cert_der(&CertificateDer::from(&own.der[..]), key)?;
         Ok(Self {
@@ -156,15 +156,14 @@ impl CertificateAuthority {
         let origin =
             renews.then(|| Origin::of_key(&key.subject_public_key_info(), now_unix_secs()));
         let certificate = self.sign(&identity, hosts, validity, &key, origin.as_ref())?;
-        fs::create_dir_all(out).map_err(|source| CertsError::File {
-            path: out.to_owned(),
-            source,
-        })?;
+
+        fs::create_dir_all(out).map_err(file_error(out))?;
         let files = self.issued_files(role, name, out);
         write_set(&[
             (&files.key, &key.serialize_pem(), SECRET),
             (&files.cert, &certificate.pem(), PUBLIC),
         ])?;
+
         let copy_error = self.save_copy(&identity, certificate.der(), &certificate.pem());
         Ok(IssuedCert {
             identity,
@@ -192,28 +191,25 @@ impl CertificateAuthority {
         if let Ok(Some(existing)) = Signer::load(&path, std::slice::from_ref(&self.certificate)) {
             return Ok(existing.text);
         }
+
         let (validity, forbids_intermediates) =
             with_parsed(&self.ca_file(), &self.certificate, |own| {
-                let limit = own
-                    .basic_constraints()
-                    .ok()
-                    .flatten()
-                    .and_then(|found| found.value.path_len_constraint);
-                (
-                    [
-                        own.validity().not_before.timestamp(),
-                        own.validity().not_after.timestamp(),
-                    ],
-                    limit == Some(0),
-                )
+                let period = own.validity();
+                let bounds = [period.not_before.timestamp(), period.not_after.timestamp()];
+                let constraints = own.basic_constraints().ok().flatten();
+                let limit = constraints.and_then(|found| found.value.path_len_constraint);
+                (bounds, limit == Some(0))
             })?;
+
         if forbids_intermediates {
             self.allow_intermediates(validity)?;
         }
+
         let key = KeyPair::generate()?;
         let mut params = ca_params(&self.cluster, "leasehold signer", &key, validity, 0);
         params.use_authority_key_identifier_extension = true;
         let text = params.signed_by(&key, &self.issuer)?.pem() + &key.serialize_pem();
+
         StagedFile::new(path.clone(), &text, None)
             .and_then(StagedFile::commit)
             .map_err(file_error(&path))?;
@@ -235,26 +231,21 @@ impl CertificateAuthority {
         params
             .distinguished_name
             .push(rcgen::DnType::CommonName, name.unwrap_or_default());
+
         let new = Item::certificate(&params.self_signed(key)?.pem()).map_err(|detail| {
             CertsError::Content {
                 path: self.ca_file(),
                 detail,
             }
         })?;
+
         let mut cas = Bundle::from_ca_dir(&self.dir)?;
-        let is_own =
-            |old: &Item| old.der[..] == self.certificate[..] && old.ca_subject == new.ca_subject;
-        let items = cas
-            .items
-            .iter()
-            .map(|old| {
-                if is_own(old) {
-                    new.clone()
-                } else {
-                    old.clone()
-                }
-            })
-            .collect();
+        let mut items = cas.items.clone();
+        for item in &mut items {
+            if item.der[..] == self.certificate[..] && item.ca_subject == new.ca_subject {
+                item.clone_from(&new);
+            }
+        }
         cas.set(items).map(drop)
     }
 
@@ -266,26 +257,30 @@ impl CertificateAuthority {
         der: &CertificateDer<'_>,
         pem: &str,
     ) -> Option<String> {
+        let error = self.write_copy(identity, der, pem).err()?;
+        Some(error.to_string())
+    }
+
+    fn write_copy(
+        &self,
+        identity: &Identity,
+        der: &CertificateDer<'_>,
+        pem: &str,
+    ) -> Result<(), CertsError> {
         let copies = self.dir.join(ISSUED_DIR);
-        let save = || {
-            let serial = with_parsed(&copies, der, |parsed| parsed.raw_serial_as_string())?;
-            let copy = copies.join(format!(
-                "{}-{}-{}.pem",
-                identity.role(),
-                identity.name(),
-                serial.replace(':', "")
-            ));
-            fs::create_dir_all(&copies).map_err(|source| CertsError::File {
-                path: copies.clone(),
-                source,
-            })?;
-            if copy.exists() {
-                Ok(())
-            } else {
-                write_set(&[(&copy, pem, PUBLIC)])
-            }
-        };
-        save().err().map(|error| error.to_string())
+        let serial = with_parsed(&copies, der, |parsed| parsed.raw_serial_as_string())?;
+        let copy = copies.join(format!(
+            "{}-{}-{}.pem",
+            identity.role(),
+            identity.name(),
+            serial.replace(':', "")
+        ));
+
+        fs::create_dir_all(&copies).map_err(file_error(&copies))?;
+        if copy.exists() {
+            return Ok(());
+        }
+        write_set(&[(&copy, pem, PUBLIC)])
     }
 }
 
@@ -293,14 +288,9 @@ impl CertificateAuthority {
 pub(super) fn copies(dir: &Path) -> Result<Vec<PathBuf>, CertsError> {
     let dir = dir.join(ISSUED_DIR);
     match fs::read_dir(&dir).and_then(Iterator::collect::<Result<Vec<_>, _>>) {
-        Err(source) if source.kind() != io::ErrorKind::NotFound => {
-            Err(CertsError::File { path: dir, source })
-        }
-        copies => Ok(copies
-            .unwrap_or_default()
-            .iter()
-            .map(fs::DirEntry::path)
-            .collect()),
+        Ok(entries) => Ok(entries.iter().map(fs::DirEntry::path).collect()),
+        Err(source) if source.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
+        Err(source) => Err(CertsError::File { path: dir, source }),
     }
 }
 
@@ -327,12 +317,14 @@ pub(super) fn read_key(path: &Path) -> Result<KeyPair, CertsError> {
         .permissions()
         .mode()
         & 0o777;
+
     if mode & 0o007 != 0 {
         return Err(CertsError::KeyExposed {
             path: path.to_owned(),
             mode,
         });
     }
+
     KeyPair::from_pem(&read(path)?).map_err(|_| CertsError::Content {
         path: path.to_owned(),
         detail: "no private key found".to_owned(),
@@ -353,6 +345,7 @@ fn ca_params(
         .take(4)
         .map(|byte| format!("{byte:02x}"))
         .collect();
+
     let mut params = base_params(cluster, &format!("{name} {key_id}"), validity);
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(intermediates));
     params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];

@@ -33,6 +33,7 @@ impl Revocations {
         let (_, block) = parse_x509_pem(pem.as_bytes()).map_err(|e| e.to_string())?;
         let (_, list) =
             CertificateRevocationList::from_der(&block.contents).map_err(|e| e.to_string())?;
+
         let number = list
             .crl_number()
             .and_then(|number| u64::try_from(number).ok());

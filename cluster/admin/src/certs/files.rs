@@ -36,6 +36,7 @@ pub(super) fn write_set(files: &[(&Path, &str, u32)]) -> Result<(), CertsError> 
             });
         }
     }
+
     for (index, (path, text, mode)) in files.iter().enumerate() {
         if let Err(error) = write_new(path, text, *mode) {
             for (written, _, _) in &files[..index] {
@@ -59,6 +60,7 @@ fn write_new(path: &Path, text: &str, mode: u32) -> Result<(), CertsError> {
             source,
         },
     };
+
     let file = OpenOptions::new()
         .write(true)
         .create_new(true)
@@ -114,10 +116,7 @@ pub(super) fn file_error(path: &Path) -> impl Fn(io::Error) -> CertsError {
 /// Reads a PEM file in any common text encoding. Lossy decoding is safe, because invalid bytes cannot be part of a
 /// PEM item.
 pub(super) fn read(path: &Path) -> Result<String, CertsError> {
-    let bytes = fs::read(path).map_err(|source| CertsError::File {
-        path: path.to_owned(),
-        source,
-    })?;
+    let bytes = fs::read(path).map_err(file_error(path))?;
     Ok(String::from_utf8_lossy(&pem_text(bytes)).into_owned())
 }
 

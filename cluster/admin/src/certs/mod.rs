@@ -191,6 +191,7 @@ Next, issue a certificate for each node and user:
                     "--host applies only to --role store; omit it",
                 ));
             }
+
             let ca = CertificateAuthority::open(&dir)?;
             let out = out.as_deref().unwrap_or(&dir);
             if if_missing && ca.has_issued(role, &name, out) {
@@ -202,15 +203,16 @@ Next, issue a certificate for each node and user:
             let issued =
                 ca.issue_for_hosts(role, &name, &host, Validity::days(days)?, out, false)?;
             let tls_table = tls_table(&issued.files)?;
+            let warning = match &issued.copy_error {
+                Some(why) => format!(
+                    "warning: cannot save a copy in the CA directory, so you will need the \
+                     certificate file to revoke it: {why}\n"
+                ),
+                None => String::new(),
+            };
             format!(
-                "{}Issued {} for {days} days. Renew it with `leasehold certs renew` before it expires.\n\
+                "{warning}Issued {} for {days} days. Renew it with `leasehold certs renew` before it expires.\n\
                  Add this to the node file or admin profile:\n{tls_table}",
-                issued.copy_error.map_or_else(String::new, |why| {
-                    format!(
-                        "warning: cannot save a copy in the CA directory, so you will need the \
-                         certificate file to revoke it: {why}\n"
-                    )
-                }),
                 issued.identity
             )
         }
@@ -220,7 +222,8 @@ Next, issue a certificate for each node and user:
             host,
             days,
         } => {
-            let (ca, validity) = (CertificateAuthority::open(&dir)?, Validity::days(days)?);
+            let ca = CertificateAuthority::open(&dir)?;
+            let validity = Validity::days(days)?;
             for file in files {
                 let (identity, copy_error) = ca.renew(&file, &host, validity)?;
                 output::print(format_args!(
@@ -233,6 +236,7 @@ Next, issue a certificate for each node and user:
                     ));
                 }
             }
+
             "Nodes load renewed certificates within seconds, without a restart. If a node runs on another \
              machine, copy its certificate there."
                 .to_owned()
@@ -269,6 +273,7 @@ Next, issue a certificate for each node and user:
                 }
                 (file, ..) => ca.revoke(&file.unwrap_or_default())?.to_string(),
             };
+
             format!(
                 "Revoked {revoked}.\n{TOKENS_STAY_VALID}\nCopy {} to every node, replacing the existing list. Within \
                  seconds, nodes close and reject connections that use a revoked certificate; no restart \
@@ -289,6 +294,7 @@ fn tls_table(files: &TlsFiles) -> Result<String, CertsError> {
             source,
         })
     };
+
     let mut lines = vec!["[tls]".to_owned()];
     let entries = [
         ("ca", Some(&files.ca)),

@@ -17,7 +17,8 @@ use crate::connection::StoreArguments;
 
 pub(super) fn install_signer(dir: &Path, guard: &ReadinessArgs) -> Result<String, Failure> {
     let ca = CertificateAuthority::open(dir)?;
-    let (access, runtime) = (guard.store.access()?, runtime()?);
+    let access = guard.store.access()?;
+    let runtime = runtime()?;
     let list = access.call(async |mut store| {
         store
             .list_store_nodes(v1::ListStoreNodesRequest::default())
@@ -25,9 +26,11 @@ pub(super) fn install_signer(dir: &Path, guard: &ReadinessArgs) -> Result<String
     });
     let nodes = runtime.block_on(list)?.nodes;
     guard.require(&ca.subject, Requirement::Signer, Vec::new())?;
+
     let request = v1::InstallSignerRequest {
         signer: ca.signer()?,
     };
+
     // Otherwise, copying a machine's directory again would bring the old signer back.
     for copy in site_dirs(dir, &[])?
         .iter()
@@ -36,6 +39,7 @@ pub(super) fn install_signer(dir: &Path, guard: &ReadinessArgs) -> Result<String
     {
         replace(&copy, &request.signer)?;
     }
+
     let mut failures = String::new();
     for node in &nodes {
         let only = StoreAccess::new(vec![node.address.clone()], access.security().clone());
@@ -48,12 +52,14 @@ pub(super) fn install_signer(dir: &Path, guard: &ReadinessArgs) -> Result<String
             failures += &format!("{}: {error}\n", node.name);
         }
     }
+
     if !failures.is_empty() {
         let message = format!(
             "some store nodes did not install the signer:\n{failures}Repeat this command once that is fixed."
         );
         return Err(Failure::new(ExitKind::NeedsAttention, message));
     }
+
     let names: Vec<&str> = nodes.iter().map(|node| node.name.as_str()).collect();
     Ok(format!(
         "Installed the signer on {}.\nNode certificates are renewed automatically. To add a node or user, run \
@@ -75,6 +81,7 @@ fn still_valid(token: &v1::TokenInfo) -> String {
 pub(super) fn revoke(store: &StoreArguments, role: Role, name: &str) -> Result<String, Failure> {
     let access = store.access()?;
     store.print_context();
+
     let request = v1::RevokeCertificatesRequest {
         role: role.to_string(),
         name: name.to_owned(),
@@ -86,6 +93,7 @@ pub(super) fn revoke(store: &StoreArguments, role: Role, name: &str) -> Result<S
     });
     let runtime = runtime()?;
     let is_known = runtime.block_on(call)?.known;
+
     let list = access.call_on(async |node| {
         CredentialsClient::new(node)
             .list_tokens(v1::ListTokensRequest::default())
@@ -101,6 +109,7 @@ pub(super) fn revoke(store: &StoreArguments, role: Role, name: &str) -> Result<S
         // For example, an administrator has revoked their own certificate.
         Err(_) => format!("\n{TOKENS_STAY_VALID}"),
     };
+
     let advice = match role {
         _ if !is_known => "The store had no record of that name, so check its spelling.",
         Role::Frontend => {

@@ -30,6 +30,7 @@ impl CertificateAuthority {
             hosts,
             ..
         } = certificate_info(&first_certificate(path)?)?;
+
         // Keep the same CA during a rotation, since not every node may trust the new one yet.
         let signer = self.signer_of(path)?;
         if is_revoked(&self.dir, path)? {
@@ -38,6 +39,7 @@ impl CertificateAuthority {
                 identity: Box::new(identity),
             });
         }
+
         let key = SubjectPublicKeyInfo::from_der(&public_key)?;
         let hosts = if new_hosts.is_empty() {
             &hosts
@@ -46,6 +48,7 @@ impl CertificateAuthority {
         };
         let certificate =
             signer.sign(&identity, hosts, validity, &key, renews.then_some(&origin))?;
+
         replace(path, &certificate.pem())?;
         let copy_error = self.save_copy(&identity, certificate.der(), &certificate.pem());
         Ok((identity, copy_error))

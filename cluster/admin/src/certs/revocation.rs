@@ -28,10 +28,12 @@ impl CertificateAuthority {
     /// Fails if the certificate is already revoked or from another CA, or if the list cannot be updated.
     pub fn revoke(&self, path: &Path) -> Result<Identity, CertsError> {
         let identity = certificate_info(&first_certificate(path)?)?.identity;
+
         // Concurrent revocations could otherwise lose an entry.
         let _guard = lock(&self.dir)?;
         let signer = self.signer_of(path)?;
         let mut is_new = signer.add_to_crl(path)?;
+
         // `rotate` may have replaced this file while its owner still has the old certificate.
         let cas = Bundle::from_ca_dir(&self.dir)?.items;
         let signer_index = cas
@@ -44,6 +46,7 @@ impl CertificateAuthority {
         {
             is_new |= self.signer_of(&old.path)?.add_to_crl(&old.path)?;
         }
+
         if !is_new {
             return Err(CertsError::AlreadyRevoked {
                 path: path.to_owned(),
@@ -70,6 +73,7 @@ impl CertificateAuthority {
                 identity: Box::new(identity),
             });
         }
+
         // Newest CA first, since the old CA's key may be lost.
         certs.sort_by_key(|copy| std::cmp::Reverse(copy.signer));
         for copy in &certs {
@@ -80,13 +84,15 @@ impl CertificateAuthority {
 
     /// Opens the CA in this directory that signed a certificate.
     pub(super) fn signer_of(&self, path: &Path) -> Result<Self, CertsError> {
-        let (cas, dir) = (Bundle::from_ca_dir(&self.dir)?, self.dir.clone());
+        let cas = Bundle::from_ca_dir(&self.dir)?;
+        let dir = self.dir.clone();
         let Some(signer) = cas.signer_of(path) else {
             return Err(CertsError::ForeignCa {
                 path: path.to_owned(),
                 dir,
             });
         };
+
         let mut all = [KEY_FILE, OLD_KEY_FILE, NEXT_KEY_FILE]
             .into_iter()
             .filter_map(|name| Self::with_key(&self.dir, name).ok());
@@ -114,12 +120,15 @@ impl CertificateAuthority {
                 self.subject
             ))
         })?;
-        let (mut list, mut is_new) = (Revocations::parse(&own.pem).map_err(unusable)?, false);
+
+        let mut list = Revocations::parse(&own.pem).map_err(unusable)?;
+        let mut is_new = false;
         for file in with_same_key(&self.dir, path)? {
             for serial in serials(&file)? {
                 is_new |= list.add(&serial);
             }
         }
+
         if is_new {
             *own = Item::crl(&list.sign(&self.issuer)?).map_err(unusable)?;
         }
@@ -132,33 +141,45 @@ pub(super) fn valid_certs(
     dir: &Path,
     is_wanted: impl Fn(&Identity) -> bool,
 ) -> Result<Vec<ValidCert>, CertsError> {
-    let (cas, crls) = (Bundle::from_ca_dir(dir)?, crls(dir)?);
-    // The store may have renewed a certificate whose copy has expired.
+    let cas = Bundle::from_ca_dir(dir)?;
+    let crls = crls(dir)?;
     let has_signer = dir.join(SIGNER_FILE).exists();
-    let has_ended = |facts: &CertificateInfo| {
-        facts.not_after_unix_secs < now_unix_secs()
-            && !(has_signer && (facts.renews || facts.identity.role().is_node()))
-    };
-    let check = |path: PathBuf| {
-        let (copy, serials) = (first_certificate(&path).ok()?, serials(&path).ok()?);
-        let facts = certificate_info(&copy)
-            .ok()
-            .filter(|facts| is_wanted(&facts.identity))?;
-        let is_invalid = has_ended(&facts)
-            || crls
-                .iter()
-                .any(|list| serials.iter().any(|serial| list.contains(serial)));
-        let signer = cas
-            .items
+
+    let mut valid = Vec::new();
+    for path in copies(dir)? {
+        let Some((facts, serials)) = read_copy(&path) else {
+            continue;
+        };
+        if !is_wanted(&facts.identity) {
+            continue;
+        }
+
+        // The store may have renewed a certificate whose copy has expired.
+        let may_be_renewed = has_signer && (facts.renews || facts.identity.role().is_node());
+        let has_ended = facts.not_after_unix_secs < now_unix_secs() && !may_be_renewed;
+        let is_listed = crls
             .iter()
-            .position(|item| !is_invalid && item.has_signed(&path))?;
-        Some(ValidCert {
-            path,
-            identity: facts.identity,
-            signer,
-        })
-    };
-    Ok(copies(dir)?.into_iter().filter_map(check).collect())
+            .any(|list| serials.iter().any(|serial| list.contains(serial)));
+        if has_ended || is_listed {
+            continue;
+        }
+
+        if let Some(signer) = cas.items.iter().position(|item| item.has_signed(&path)) {
+            valid.push(ValidCert {
+                path,
+                identity: facts.identity,
+                signer,
+            });
+        }
+    }
+    Ok(valid)
+}
+
+/// The contents and [`serials`] of a saved certificate, or `None` if it cannot be read.
+fn read_copy(path: &Path) -> Option<(CertificateInfo, [Vec<u8>; 2])> {
+    let certificate = first_certificate(path).ok()?;
+    let facts = certificate_info(&certificate).ok()?;
+    Some((facts, serials(path).ok()?))
 }
 
 /// Whether this certificate, or any other with the same key, is revoked.

@@ -27,19 +27,19 @@ pub fn inspect(path: &Path) -> Result<String, CertsError> {
         return first_certificate(path)
             .and_then(|certificate| describe_certificate(path, &certificate));
     }
-    let certificates = certificates
-        .iter()
-        .map(|certificate| describe_certificate(path, certificate));
-    let lists = lists.iter().map(|list| {
-        describe_crl(list).map_err(|detail| CertsError::Content {
+
+    let mut parts = Vec::new();
+    for certificate in &certificates {
+        parts.push(describe_certificate(path, certificate)?);
+    }
+    for list in &lists {
+        let part = describe_crl(list).map_err(|detail| CertsError::Content {
             path: path.to_owned(),
             detail,
-        })
-    });
-    Ok(certificates
-        .chain(lists)
-        .collect::<Result<Vec<_>, _>>()?
-        .join("\n"))
+        })?;
+        parts.push(part);
+    }
+    Ok(parts.join("\n"))
 }
 
 fn describe_certificate(
@@ -55,6 +55,7 @@ fn describe_certificate(
         };
         let validity = parsed.validity();
         let left = (validity.not_after.timestamp() - now_unix_secs()).div_euclid(DAY_SECS);
+
         let mut text = String::new();
         // Writing to a String cannot fail.
         let _ = writeln!(text, "identity    {who}");
@@ -79,6 +80,7 @@ fn describe_certificate(
 
 fn describe_crl(list: &[u8]) -> Result<String, String> {
     let (_, list) = CertificateRevocationList::from_der(list).map_err(|error| error.to_string())?;
+
     let mut text = String::new();
     // Writing to a String cannot fail.
     let _ = match list.crl_number() {
@@ -90,6 +92,7 @@ fn describe_crl(list: &[u8]) -> Result<String, String> {
     if let Some(next) = list.next_update() {
         let _ = writeln!(text, "next update {next} (not enforced)");
     }
+
     let revoked: Vec<_> = list.iter_revoked_certificates().collect();
     if revoked.is_empty() {
         let _ = writeln!(text, "revoked     none");

@@ -74,6 +74,7 @@ fn format_table(views: &[AuditView]) -> String {
             .reason
             .as_ref()
             .map(|reason| format!(": {}", sanitize(reason)));
+
         rows.add_row([
             view.number.to_string(),
             datetime::text(view.unix_ms),
@@ -99,6 +100,7 @@ pub(super) async fn run(
         let request = v1::ListAuditRequest {
             stale: global.stale,
             after: views.last().map_or(after, |v| v.number),
+            // `--last` selects where the first page starts. Later pages continue from there.
             last: if views.is_empty() { last } else { 0 },
         };
         let response = access

@@ -13,6 +13,7 @@ pub(super) async fn run(global: &GlobalOptions, access: &StoreAccess) -> Result<
     let findings = health::assess(&Snapshot::fetch(access, global.stale).await?);
     let (actions, information): (Vec<_>, Vec<_>) =
         findings.iter().partition(|found| found.needs_action());
+
     let sentences = Vec::from_iter(actions.iter().flat_map(|found| &found.details));
     let texts = |findings: &[&Finding]| Vec::from_iter(findings.iter().map(|found| found.text()));
     let text = global.render(
@@ -22,6 +23,7 @@ pub(super) async fn run(global: &GlobalOptions, access: &StoreAccess) -> Result<
     if actions.is_empty() {
         return Ok(text);
     }
+
     output::print(text)?;
     Err(Failure::new(
         ExitKind::NeedsAttention,

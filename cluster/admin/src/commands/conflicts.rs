@@ -23,6 +23,7 @@ pub(super) async fn run(
     let response = access
         .call(async |mut store| store.list_conflicts(request).await)
         .await?;
+
     let now_ms = response.cluster_time_ms;
     let clock = WallClock::of_response(&response.clock, now_ms, 0);
     let record = |conflict: &_| record(conflict, now_ms, &clock);

@@ -24,7 +24,10 @@ pub(super) async fn run(
     let response = access
         .call(async |mut store| store.list_events(request).await)
         .await?;
-    let (events, now_ms) = (&response.events, response.cluster_time_ms);
+    let events = &response.events;
+    let now_ms = response.cluster_time_ms;
+
+    // An empty result is normal if `after` is the newest event, but not if no such event exists yet.
     if after > 0 && events.is_empty() {
         let request = v1::ListEventsRequest {
             after: after - 1,
@@ -39,6 +42,7 @@ pub(super) async fn run(
         );
         hint_if(inclusive.events.is_empty(), Some(hint));
     }
+
     let record = |event: &_| record(event, now_ms);
     global.render_list(events, record, |events| format_table(events, now_ms))
 }

@@ -80,7 +80,8 @@ impl Connectivity {
         } else if self.is_lost {
             output::eprint("reconnected to the store");
         }
-        (self.was_connected, self.is_lost) = (true, false);
+        self.was_connected = true;
+        self.is_lost = false;
     }
 
     /// Waits for the next attempt. Fails if the store has never answered, since the profile may be wrong.
@@ -88,7 +89,9 @@ impl Connectivity {
         if !self.was_connected {
             return Err(Failure::new(ExitKind::Unreachable, why));
         }
-        if !std::mem::replace(&mut self.is_lost, true) {
+
+        if !self.is_lost {
+            self.is_lost = true;
             output::eprint(format_args!("waiting for the store: {why}"));
         }
         tokio::time::sleep(RETRY_DELAY).await;
@@ -156,10 +159,9 @@ async fn events(
         incarnation: 0,
         number,
     });
-    let (mut watcher, mut connectivity) = (
-        Watcher::<v1::EventPiece>::new(access, after),
-        Connectivity::default(),
-    );
+    let mut watcher = Watcher::<v1::EventPiece>::new(access, after);
+    let mut connectivity = Connectivity::default();
+
     loop {
         let chunk = connectivity.next(&mut watcher).await?;
         for event in &chunk.events {
@@ -181,11 +183,10 @@ async fn events(
 }
 
 async fn pools(global: &GlobalOptions, access: &StoreAccess) -> Result<String, Failure> {
-    let (mut watcher, mut connectivity) = (
-        Watcher::<v1::PoolPiece>::new(access, None),
-        Connectivity::default(),
-    );
+    let mut watcher = Watcher::<v1::PoolPiece>::new(access, None);
+    let mut connectivity = Connectivity::default();
     let mut known: BTreeMap<u32, v1::PoolInfo> = BTreeMap::new();
+
     loop {
         let v1::PoolPiece {
             is_whole,
@@ -194,6 +195,9 @@ async fn pools(global: &GlobalOptions, access: &StoreAccess) -> Result<String, F
             cluster_time_ms,
             ..
         } = connectivity.next(&mut watcher).await?;
+
+        // A complete list does not name the removed pools, so they are the known ones that it
+        // lacks.
         if is_whole {
             removed = known
                 .keys()
@@ -201,6 +205,8 @@ async fn pools(global: &GlobalOptions, access: &StoreAccess) -> Result<String, F
                 .copied()
                 .collect();
         }
+
+        // Remember each pool, and print only those that have changed.
         pools.retain(|pool| known.insert(pool.id, pool.clone()).as_ref() != Some(pool));
         for pool in pools::views(&v1::ListPoolsAnswer {
             pools,
@@ -217,6 +223,7 @@ async fn pools(global: &GlobalOptions, access: &StoreAccess) -> Result<String, F
             );
             print(global, &pool, &line)?;
         }
+
         for pool in removed.iter().filter_map(|id| known.remove(id)) {
             let record = JsonRecord(vec![
                 ("pool", pool.name.as_str().into()),
@@ -242,18 +249,16 @@ async fn leases(
     let feed = access
         .feed()
         .map_err(|error| Failure::new(ExitKind::Configuration, error))?;
-    let (mut watch, mut connectivity) = (
-        feed.watch(selection, after.map(From::After)).with_info(),
-        Connectivity::default(),
-    );
+    let mut watch = feed.watch(selection, after.map(From::After)).with_info();
+    let mut connectivity = Connectivity::default();
+
     loop {
         match watch.next().await {
             Ok(chunk) => {
                 connectivity.on_connected();
-                chunk
-                    .leases
-                    .iter()
-                    .try_for_each(|lease| print_lease(global, &chunk, lease))?;
+                for lease in &chunk.leases {
+                    print_lease(global, &chunk, lease)?;
+                }
             }
             Err(error @ FeedError::Unavailable(_)) => connectivity.on_unavailable(error).await?,
             Err(error) => return Err(Failure::new(ExitKind::Refused, error)),
@@ -266,10 +271,8 @@ fn print_lease(
     chunk: &v1::LeasePiece,
     lease: &v1::HeldLease,
 ) -> Result<(), Failure> {
-    let (prefix, duid) = (
-        lease.prefix.as_ref().map(prefix_text).unwrap_or_default(),
-        hex(&lease.duid),
-    );
+    let prefix = lease.prefix.as_ref().map(prefix_text).unwrap_or_default();
+    let duid = hex(&lease.duid);
     let revision = chunk.revision.unwrap_or_default();
     let valid_secs = Some(lease.valid_left_secs).filter(|secs| *secs != u32::MAX);
     let state = match valid_secs {
@@ -277,11 +280,13 @@ fn print_lease(
         Some(secs) => format!("valid for {}", format_millis(u64::from(secs) * 1000)),
         None => "valid forever".to_owned(),
     };
+
     let line = format!(
         "{}  {prefix}  {}  {duid}  {state}",
         datetime::text(chunk.unix_ms),
         lease.link
     );
+
     let record = JsonRecord(vec![
         (
             "revision",

@@ -45,6 +45,7 @@ pub(super) async fn run(
     let response = access
         .call(async |mut store| store.list_frontends(request).await)
         .await?;
+
     global.render_list(&response.frontends, record, |frontends| {
         global.layout(&rows(frontends, global.wide), BRIEF_COLUMNS)
     })
@@ -79,6 +80,7 @@ pub(crate) fn rows(sessions: &[v1::FrontendInfo], wide: bool) -> Table {
         "sequence",
         "acked index",
     ]);
+
     let is_newest = |info: &v1::FrontendInfo| {
         sessions
             .iter()

@@ -88,7 +88,11 @@ impl HistoryArguments {
         if during.from_unix_ms > during.until_unix_ms {
             return Err(Failure::usage("--from must not be later than --until"));
         }
-        Ok(self.at.or(self.from.or(self.until).map(|_| during)))
+
+        if self.at.is_some() {
+            return Ok(self.at);
+        }
+        Ok((self.from.is_some() || self.until.is_some()).then_some(during))
     }
 }
 
@@ -173,25 +177,26 @@ pub(super) async fn run(
     access: &StoreAccess,
     args: &HistoryArguments,
 ) -> Result<String, Failure> {
-    let (stale, during) = (global.stale, args.during()?);
+    let during = args.during()?;
     let of = match (args.address, &args.duid, &args.mac) {
         (Some(address), ..) => Of::Address(address.first.octets().to_vec()),
         (_, Some(duid), _) => Of::Duid(duid.as_bytes().to_vec()),
         (.., Some(mac)) => Of::Mac(mac.0.clone()),
         (None, None, None) => {
-            return changes(global, &access.sticky(), during)
-                .await
-                .map(|()| String::new());
+            changes(global, &access.sticky(), during).await?;
+            return Ok(String::new());
         }
     };
+
     let request = v1::FindHoldingsRequest {
-        stale,
+        stale: global.stale,
         during,
         of: Some(of),
     };
     let response = access
         .call(async |mut store| store.find_holdings(request.clone()).await)
         .await?;
+
     warn_missing(&response.node, &response.missing);
     warn_outages(&response.outages);
     warn_history_start(&response, during);
@@ -217,6 +222,7 @@ pub(super) async fn run(
             duid_hint(args.duid.as_ref()).unwrap_or_else(|| format!("no records found{period}")),
         );
     }
+
     let holdings = global
         .filter
         .apply(response.holdings.iter().map(AssignmentView::new))?;
@@ -253,10 +259,14 @@ async fn changes(
         let chunk = access
             .call(async |mut store| store.list_changes(request.clone()).await)
             .await?;
-        if chunk.node != std::mem::replace(&mut last_node, chunk.node.clone()) {
+
+        // Each node has its own gaps, so report them again if another node responds.
+        if chunk.node != last_node {
+            last_node.clone_from(&chunk.node);
             warn_missing(&chunk.node, &chunk.missing);
             warn_outages(&chunk.outages);
         }
+
         let mut rows = table([
             "time", "change", "lease", "ia", "duid", "link", "relay", "port",
         ]);
@@ -282,17 +292,16 @@ async fn changes(
                 );
             }
         }
+
         if global.output == Output::Table {
-            lines.extend(
-                text(&rows)
-                    .lines()
-                    .skip((!request.after.is_empty()).into())
-                    .map(str::to_owned),
-            );
+            // Only the first chunk has the header.
+            let skipped = usize::from(!request.after.is_empty());
+            lines.extend(text(&rows).lines().skip(skipped).map(str::to_owned));
         }
         if !lines.is_empty() {
             output::print(lines.join("\n"))?;
         }
+
         if chunk.next.is_empty() {
             return Ok(());
         }
@@ -368,11 +377,13 @@ pub(super) fn warn_missing(node: &str, missing: &[TimeSpan]) {
 
 /// Warns that leases assigned before the history starts appear only if they changed later or are still valid.
 fn warn_history_start(response: &v1::FindHoldingsAnswer, during: Option<TimeSpan>) {
-    let (node, from) = (&response.node, response.recorded_from_unix_ms);
+    let node = &response.node;
+    let from = response.recorded_from_unix_ms;
     let begins = format!(
         "the lease history on {node} starts at {}",
         datetime::text(from)
     );
+
     if response
         .holdings
         .iter()

@@ -119,6 +119,7 @@ pub(super) async fn run(
             |_: &Removed| format!("Removed hook {hook}. Pending events discarded: {discarded}");
         return global.render(&Removed { discarded }, message);
     }
+
     let request = v1::ListHooksRequest {
         stale: global.stale,
     };

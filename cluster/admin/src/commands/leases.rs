@@ -84,15 +84,20 @@ pub(super) async fn run(
             0
         },
     };
+
     // A table needs all rows for the widths of its columns.
     let is_streaming = global.output != Output::Table && global.watch.is_none();
-    let (mut pages, progress) = (access.pages(&request), Counter::new("leases read"));
-    let (mut views, mut read, mut has_started) = (Vec::new(), 0, false);
+    let mut pages = access.pages(&request);
+    let progress = Counter::new("leases read");
+    let mut views = Vec::new();
+    let mut read = 0;
+    let mut has_started = false;
     let mut remaining = if filter.limit == 0 {
         usize::MAX
     } else {
         filter.limit as usize
     };
+
     while remaining > 0
         && let Some(page) = pages.next().await?
     {
@@ -105,47 +110,52 @@ pub(super) async fn run(
         )?;
         kept.truncate(remaining);
         remaining -= kept.len();
+
+        // Rows are printed only once later rows are known to follow, because the last part must
+        // close the JSON list.
         if is_streaming && !views.is_empty() && !kept.is_empty() {
-            output::print(render_part(
-                global.output,
-                &std::mem::take(&mut views),
-                !has_started,
-                false,
-            )?)?;
+            let part = if has_started {
+                Part::Middle
+            } else {
+                Part::First
+            };
+            output::print(render_part(global.output, &views, part)?)?;
+            views.clear();
             has_started = true;
         } else if !has_started {
             progress.set(read);
         }
         views.extend(kept);
     }
+
     if has_started {
-        return render_part(global.output, &views, false, true);
+        return render_part(global.output, &views, Part::Last);
     }
     hint_if(views.is_empty(), duid_hint(filter.duid.as_ref()));
     global.render(&views, |views| view::format_table(views))
 }
 
+/// The position of some rows in a list that is printed in several parts.
+#[derive(Clone, Copy)]
+enum Part {
+    First,
+    Middle,
+    Last,
+}
+
 /// Renders part of a longer list. YAML lists concatenate; JSON needs its brackets adjusted.
-fn render_part(
-    output: Output,
-    views: &[LeaseRow],
-    is_first: bool,
-    is_last: bool,
-) -> Result<String, Failure> {
+fn render_part(output: Output, views: &[LeaseRow], part: Part) -> Result<String, Failure> {
     let whole = output.render(&views, |_| String::new())?;
-    Ok(
-        match whole
-            .strip_prefix("[\n")
-            .and_then(|rest| rest.strip_suffix("\n]"))
-        {
-            Some(rows) => {
-                format!(
-                    "{}{rows}{}",
-                    if is_first { "[\n" } else { "" },
-                    if is_last { "\n]" } else { "," }
-                )
-            }
-            None => whole,
-        },
-    )
+    let Some(rows) = whole
+        .strip_prefix("[\n")
+        .and_then(|rest| rest.strip_suffix("\n]"))
+    else {
+        return Ok(whole);
+    };
+
+    Ok(match part {
+        Part::First => format!("[\n{rows},"),
+        Part::Middle => format!("{rows},"),
+        Part::Last => format!("{rows}\n]"),
+    })
 }

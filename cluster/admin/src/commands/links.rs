@@ -21,17 +21,17 @@ fn natural_key(name: &str) -> Vec<(usize, Vec<u8>)> {
     let runs = name
         .as_bytes()
         .chunk_by(|a, b| a.is_ascii_digit() == b.is_ascii_digit());
-    runs.map(|run| {
-        (
-            if run[0].is_ascii_digit() {
-                run.len()
-            } else {
-                usize::MAX
-            },
-            run.to_vec(),
-        )
-    })
-    .collect()
+
+    let mut key = Vec::new();
+    for run in runs {
+        let rank = if run[0].is_ascii_digit() {
+            run.len()
+        } else {
+            usize::MAX
+        };
+        key.push((rank, run.to_vec()));
+    }
+    key
 }
 
 fn rows(links: &[Link]) -> Table {

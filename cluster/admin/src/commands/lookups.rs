@@ -110,13 +110,11 @@ pub(super) fn format_table(views: &[LookupView]) -> String {
         ];
         let held =
             (view.removals_held > 0).then(|| format!("removals held back: {}", view.removals_held));
-        let cells = counts
-            .iter()
-            .map(ToString::to_string)
-            .chain([sanitize(&or_dash(view.problem.as_ref().or(held.as_ref())))]);
-        rows.add_row(Vec::from_iter(
-            [sanitize(&view.name)].into_iter().chain(cells),
-        ));
+
+        let mut cells = vec![sanitize(&view.name)];
+        cells.extend(counts.iter().map(ToString::to_string));
+        cells.push(sanitize(&or_dash(view.problem.as_ref().or(held.as_ref()))));
+        rows.add_row(cells);
     }
     text(&rows)
 }
@@ -176,6 +174,7 @@ async fn run_action(
         link,
         reconfigure,
     } = arguments;
+
     let request = || v1::LookupClientRequest {
         client: client.clone(),
         link: link.clone().unwrap_or_default(),
@@ -190,6 +189,7 @@ async fn run_action(
             .call(async |mut store| store.forget_lookup(request()).await)
             .await?
     };
+
     let outcome = response.outcome();
     let view = ClientView {
         host: non_empty(&response.host),
@@ -201,6 +201,7 @@ async fn run_action(
         reconfigured: response.reconfigured,
         note: non_empty(&response.note),
     };
+
     let result = match outcome {
         LookupOutcome::Accepted if view.changed => "the answer has changed",
         LookupOutcome::Accepted => "the answer is unchanged",
@@ -235,6 +236,7 @@ pub(super) async fn run(
     if let Some(action) = &command.action {
         return run_action(global, access, action).await;
     }
+
     let request = v1::ListLookupsRequest {
         stale: global.stale,
     };

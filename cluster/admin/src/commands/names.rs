@@ -85,6 +85,7 @@ fn view(row: &v1::NameRow) -> NameView {
             _ => Some(update.problem.clone()).filter(|problem| !problem.is_empty()),
         },
     };
+
     NameView {
         name: row.fqdn.clone(),
         address: <[u8; 16]>::try_from(&row.address[..])
@@ -120,6 +121,7 @@ fn format_table(views: &[NameView]) -> String {
             .map(|address| address.to_string())
             .unwrap_or_default();
         let action = if view.removing { "remove" } else { "add" }.to_owned();
+
         rows.add_row([
             sanitize(&view.name),
             address,
@@ -169,6 +171,7 @@ pub(super) async fn run(
         request.after = response.next;
     };
     drop(counter);
+
     for v1::ZoneUpdate { zone, problem, .. } in zones {
         output::eprint(sanitize(&format!(
             "warning: updates to zone {zone} are pending: {problem}"
@@ -177,21 +180,22 @@ pub(super) async fn run(
     let Some(action) = &names.action else {
         return global.render_rows(rows.iter().map(view), format_table);
     };
-    let (forget, mut changed) = (matches!(action, Action::Forget), 0);
+
+    let forget = matches!(action, Action::Forget);
+    let mut changed = 0;
     let counter = Counter::new("names changed");
     for chunk in rows.chunks(NAMES_PER_BATCH) {
         let repeat = v1::RepeatNames {
             addresses: chunk.iter().map(|row| row.address.clone()).collect(),
             forget,
         };
-        changed += u64::from(
-            access
-                .call(async |mut store| store.repeat_names(repeat.clone()).await)
-                .await?
-                .changed,
-        );
+        let response = access
+            .call(async |mut store| store.repeat_names(repeat.clone()).await)
+            .await?;
+        changed += u64::from(response.changed);
         counter.set(changed);
     }
+
     let label = if forget {
         "Removals cancelled"
     } else {

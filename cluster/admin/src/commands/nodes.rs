@@ -120,6 +120,7 @@ pub(super) async fn run(
         .await?
         .nodes;
     let access = &configured.with_nodes(before.iter().map(|node| node.address.clone()));
+
     let (name, done, change) = match action {
         NodeAction::Add {
             name,
@@ -134,6 +135,7 @@ pub(super) async fn run(
                 store.add_member(request.clone()).await
             })
             .await?;
+
             if !learner {
                 let promoted = promote(access, name).await.map_err(|failure| Failure {
                     message: format!(
@@ -147,15 +149,13 @@ pub(super) async fn run(
                     ..promoted
                 };
             }
+
             let is_learner = change
                 .nodes
                 .iter()
                 .any(|node| node.name == *name && node.role == "learner");
-            (
-                name,
-                if is_learner { "is a learner" } else { "votes" }.to_owned(),
-                change,
-            )
+            let done = if is_learner { "is a learner" } else { "votes" };
+            (name, done.to_owned(), change)
         }
         NodeAction::Promote { name } => (name, "votes".to_owned(), promote(access, name).await?),
         NodeAction::Remove { name, yes } => {
@@ -170,6 +170,7 @@ pub(super) async fn run(
             if plan.changed {
                 confirm::plan(&removal_plan(name, &plan.nodes), *yes)?;
             }
+
             let change = complete(access, async |mut store| {
                 store.remove_member(request(false)).await
             })
@@ -189,18 +190,18 @@ pub(super) async fn run(
                 address: address.clone(),
                 dry_run,
             };
-            if check(access, async |mut store| {
+            let planned = check(access, async |mut store| {
                 store.replace_member(request(true)).await
             })
-            .await?
-            .changed
-            {
+            .await?;
+            if planned.changed {
                 let plan = format!(
                     "{new_name} at {address} will receive a copy of the data and replace {name}. The old \
                      data directory of {name} cannot be reused."
                 );
                 confirm::plan(&plan, *yes)?;
             }
+
             let change = complete(access, async |mut store| {
                 store.replace_member(request(false)).await
             })
@@ -228,6 +229,7 @@ pub(super) async fn run(
             transfer_leadership(access, name).await?,
         ),
     };
+
     let v1::MemberChange {
         changed,
         nodes,
@@ -240,6 +242,7 @@ pub(super) async fn run(
     for warning in &warnings {
         output::eprint(format_args!("warning: {warning}"));
     }
+
     let view = ChangeView {
         node: name.clone(),
         done,
@@ -292,7 +295,8 @@ async fn complete(
     access: &StoreAccess,
     rpc: impl AsyncFn(MembersClient<StoreChannel>) -> ChangeResult,
 ) -> Result<v1::MemberChange, Failure> {
-    let (poller, mut changed) = (Poller::start(), false);
+    let poller = Poller::start();
+    let mut changed = false;
     loop {
         let change = call(access, &rpc).await?;
         changed |= change.changed;
@@ -340,6 +344,7 @@ fn removal_plan(name: &str, nodes: &[v1::StoreNodeInfo]) -> String {
     } else {
         ""
     };
+
     let voters: Vec<_> = nodes
         .iter()
         .filter(|node| node.name != name && node.role != "learner")
@@ -372,6 +377,7 @@ pub(super) async fn list(global: &GlobalOptions, access: &StoreAccess) -> Result
     let response = access
         .call(async |mut store| store.list_store_nodes(request).await)
         .await?;
+
     let hint = "warning: the responding node has no leader, so this list may be out of date";
     hint_if(
         response.nodes.iter().all(|node| node.role != "leader"),

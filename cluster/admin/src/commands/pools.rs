@@ -83,6 +83,7 @@ pub fn views(response: &v1::ListPoolsAnswer) -> Vec<PoolRow> {
         for_ms: until(space.until_ms),
         if_declared_ms: until(space.until_if_declared_ms),
     };
+
     let view = |info: &v1::PoolInfo| PoolRow {
         pool: info.name.clone(),
         id: info.id,
@@ -140,11 +141,11 @@ fn advice(views: &[PoolRow]) -> String {
         }
     }
 
-    let paragraphs = waits.into_iter().map(|(name, span)| {
+    let paragraphs = waits.into_iter().map(|(name, (first, last))| {
         format!(
             "\n\nTo free {name}'s space sooner{}, make sure that the process that owned it is stopped, and run:\n  \
              leasehold frontend declare-down {name}",
-            reopens(span)
+            reopens(first, last)
         )
     });
     paragraphs.collect()
@@ -174,6 +175,7 @@ pub(crate) fn rows(views: &[PoolRow], wide: bool) -> Table {
             short_count(number(text))
         }
     };
+
     for view in views {
         let percent = (number(&view.resource.in_use) * 100).checked_div(number(&view.slots));
         let leases: Vec<String> = view
@@ -188,6 +190,7 @@ pub(crate) fn rows(views: &[PoolRow], wide: bool) -> Table {
             .collect();
         let withheld = view.withheld.iter().map(|space| number(&space.count));
         let available = withheld.fold(number(&view.resource.available), u128::saturating_sub);
+
         rows.add_row([
             view.pool.clone(),
             percent.map_or_else(
@@ -226,7 +229,7 @@ pub(super) fn when(ms: Option<i64>) -> String {
     }
 }
 
-fn reopens((first, last): (Option<i64>, Option<i64>)) -> String {
+fn reopens(first: Option<i64>, last: Option<i64>) -> String {
     match (when(first), when(last)) {
         (first, last) if first == last => format!(" (reopens {last})"),
         (first, last) => format!(" (first reopens {first}, last {last})"),
@@ -235,41 +238,46 @@ fn reopens((first, last): (Option<i64>, Option<i64>)) -> String {
 
 /// The reasons why new clients cannot use all of the unleased space.
 fn notes(view: &PoolRow, count: impl Fn(&str) -> String) -> Vec<String> {
+    let mut notes = Vec::new();
+    if view.retired {
+        notes.push("retired".to_owned());
+    }
+    if view.shrinking {
+        notes.push("shrinking".to_owned());
+    }
+    if view.renew_only {
+        notes.push("no new clients (renew_only)".to_owned());
+    }
+
+    if view.waits_after_restore || view.restore_hold_ms.is_some() {
+        let extent = if view.waits_after_restore {
+            ""
+        } else {
+            "partly "
+        };
+        let ends = match view.restore_hold_ms {
+            Some(ms) => format!(" (ends {})", when(Some(ms))),
+            None => String::new(),
+        };
+        notes.push(format!("{extent}on hold after a restore{ends}"));
+    }
+
     let closed = count(&view.closed);
-    let withheld = view
-        .withheld
-        .iter()
-        .filter(|space| !space.closed)
-        .map(|space| {
-            format!(
-                "{} withheld by {} (reopens {})",
-                count(&space.count),
-                space.frontend,
-                when(space.for_ms)
-            )
-        });
-    let reopens = view.closed_for_ms.map(reopens).unwrap_or_default();
-    let extent = if view.waits_after_restore {
-        ""
-    } else {
-        "partly "
-    };
-    let ends = view
-        .restore_hold_ms
-        .map(|ms| format!(" (ends {})", when(Some(ms))))
-        .unwrap_or_default();
-    [
-        (view.retired, "retired".to_owned()),
-        (view.shrinking, "shrinking".to_owned()),
-        (view.renew_only, "no new clients (renew_only)".to_owned()),
-        (
-            view.waits_after_restore || !ends.is_empty(),
-            format!("{extent}on hold after a restore{ends}"),
-        ),
-        (closed != "0", format!("{closed} closed{reopens}")),
-    ]
-    .into_iter()
-    .filter_map(|(applies, note)| applies.then_some(note))
-    .chain(withheld)
-    .collect()
+    if closed != "0" {
+        let reopens = match view.closed_for_ms {
+            Some((first, last)) => reopens(first, last),
+            None => String::new(),
+        };
+        notes.push(format!("{closed} closed{reopens}"));
+    }
+
+    for space in view.withheld.iter().filter(|space| !space.closed) {
+        notes.push(format!(
+            "{} withheld by {} (reopens {})",
+            count(&space.count),
+            space.frontend,
+            when(space.for_ms)
+        ));
+    }
+    notes
 }

@@ -30,15 +30,15 @@ async fn list(
     access: &StoreAccess,
     mut request: v1::ListRegistrationsRequest,
 ) -> Result<Vec<RegistrationView>, AdminError> {
-    let (mut views, access, counter) = (
-        Vec::new(),
-        access.sticky(),
-        Counter::new("registrations read"),
-    );
+    let access = access.sticky();
+    let counter = Counter::new("registrations read");
+    let mut views = Vec::new();
+
     loop {
         let response = access
             .call(async |mut store| store.list_registrations(request.clone()).await)
             .await?;
+
         let now = response.cluster_time_ms;
         let clock = WallClock::of_response(&response.clock, now, 0);
         views.extend(
@@ -48,6 +48,7 @@ async fn list(
                 .map(|info| RegistrationView::new(info, now, &clock)),
         );
         counter.set(views.len() as u64);
+
         if response.next.is_empty() {
             return Ok(views);
         }

@@ -81,6 +81,7 @@ pub(super) async fn run(
         .map_err(with_quorum_advice)?;
     let machine =
         identify(&cluster, &arguments.names).map_err(|why| Failure::new(ExitKind::Refused, why))?;
+
     if !arguments.i_made_sure {
         confirm::safety_override(
             &global.store,
@@ -143,6 +144,8 @@ fn with_quorum_advice(error: AdminError) -> Failure {
 fn identify<'a>(cluster: &Snapshot, names: &'a [String]) -> Result<Machine<'a>, Refusal> {
     let mut machine = Machine::default();
     for name in names {
+        // The `_is_up` values are `None` if no process of that role has the name, and `Some(true)`
+        // if any such process is up.
         let nodes = cluster.nodes.iter().filter(|node| node.name == *name);
         let node_is_up = nodes.map(|node| node.reachable).max();
         let sessions = cluster.frontends.iter().filter(|s| s.name == *name);
@@ -190,6 +193,7 @@ async fn declare_down(
     {
         return Ok(Vec::new());
     }
+
     let epochs = frontend::declare_down(access, name, false).await?.epochs;
 
     let withheld = cluster.pools.iter().flat_map(|pool| &pool.withheld);

@@ -25,14 +25,13 @@ pub(super) async fn run(
     global.render_list(&response.samples, record, format_table)
 }
 
-fn record(
-    v1::Sample {
+fn record(sample: &v1::Sample) -> Value {
+    let v1::Sample {
         unix_ms,
         traffic,
         in_use,
         pools,
-    }: &v1::Sample,
-) -> Value {
+    } = sample;
     json!({ "time": format_timestamp(*unix_ms), "traffic": traffic, "in_use": in_use, "pools": pools })
 }
 

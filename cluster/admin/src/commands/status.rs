@@ -75,6 +75,7 @@ impl StatusView {
             secondary: non_empty(&r.secondary),
             secondary_live: non_empty(&r.secondary).map(|_| r.secondary_live),
         });
+
         Self {
             cluster: response.cluster.clone(),
             cluster_id: (response.cluster_id != 0)
@@ -149,12 +150,31 @@ pub(super) async fn run(global: &GlobalOptions, access: &StoreAccess) -> Result<
         );
         status
     };
+
     global.render(&status, |status| format_table(status, global.wide))
 }
 
 pub(crate) fn format_table(view: &StatusView, wide: bool) -> String {
+    let mut sections = vec![format_fields(view, wide)];
+    if !view.relationships.is_empty() {
+        sections.push(format_relationships(view));
+    }
+    if !view.hooks.is_empty() {
+        sections.push(hooks::format_table(&view.hooks));
+    }
+    if !view.lookups.is_empty() {
+        sections.push(lookups::format_table(&view.lookups));
+    }
+    for warning in &view.warnings {
+        sections.push(format!("warning: {warning}"));
+    }
+    sections.join("\n\n")
+}
+
+fn format_fields(view: &StatusView, wide: bool) -> String {
     let mut fields = Table::new();
     fields.load_preset(presets::NOTHING);
+
     let leader = view
         .leader
         .clone()
@@ -178,6 +198,7 @@ pub(crate) fn format_table(view: &StatusView, wide: bool) -> String {
     ] {
         fields.add_row([label.to_owned(), value]);
     }
+
     if wide {
         let time = format_millis(view.cluster_time_ms);
         for (label, value) in [
@@ -195,6 +216,7 @@ pub(crate) fn format_table(view: &StatusView, wide: bool) -> String {
             fields.add_row([label.to_owned(), value]);
         }
     }
+
     if view.incarnation > 1 {
         fields.add_row([
             "restored".to_owned(),
@@ -229,58 +251,46 @@ pub(crate) fn format_table(view: &StatusView, wide: bool) -> String {
     if let Some(until) = view.grants_held_until_ms {
         fields.add_row(["restore hold".to_owned(), restore_hold(view, until)]);
     }
-    let mut out = text(&fields);
-    if !view.relationships.is_empty() {
-        let header = [
-            "relationship",
-            "state",
-            "primary",
-            "up",
-            "secondary",
-            "up",
-            "changed",
-            "reason",
-        ];
-        let mut relationships = table(header);
-        for r in &view.relationships {
-            let up = |live: bool| {
-                if r.state == "UNKNOWN" {
-                    "unknown".to_owned()
-                } else {
-                    yes_no(live)
-                }
-            };
-            relationships.add_row([
-                r.name.clone(),
-                r.state.clone(),
-                r.primary.clone(),
-                up(r.primary_live),
-                or_dash(r.secondary.as_ref()),
-                r.secondary_live.map_or_else(|| "-".to_owned(), up),
-                if r.since_ms == 0 {
-                    "-".to_owned()
-                } else {
-                    ago(view.cluster_time_ms, r.since_ms)
-                },
-                or_dash(r.reason.as_ref()),
-            ]);
-        }
-        out.push_str("\n\n");
-        out.push_str(&text(&relationships));
+
+    text(&fields)
+}
+
+fn format_relationships(view: &StatusView) -> String {
+    let header = [
+        "relationship",
+        "state",
+        "primary",
+        "up",
+        "secondary",
+        "up",
+        "changed",
+        "reason",
+    ];
+    let mut relationships = table(header);
+    for r in &view.relationships {
+        let up = |live: bool| {
+            if r.state == "UNKNOWN" {
+                "unknown".to_owned()
+            } else {
+                yes_no(live)
+            }
+        };
+        relationships.add_row([
+            r.name.clone(),
+            r.state.clone(),
+            r.primary.clone(),
+            up(r.primary_live),
+            or_dash(r.secondary.as_ref()),
+            r.secondary_live.map_or_else(|| "-".to_owned(), up),
+            if r.since_ms == 0 {
+                "-".to_owned()
+            } else {
+                ago(view.cluster_time_ms, r.since_ms)
+            },
+            or_dash(r.reason.as_ref()),
+        ]);
     }
-    if !view.hooks.is_empty() {
-        out.push_str("\n\n");
-        out.push_str(&hooks::format_table(&view.hooks));
-    }
-    if !view.lookups.is_empty() {
-        out.push_str("\n\n");
-        out.push_str(&lookups::format_table(&view.lookups));
-    }
-    for warning in &view.warnings {
-        out.push_str("\n\nwarning: ");
-        out.push_str(warning);
-    }
-    out
+    text(&relationships)
 }
 
 fn restore_hold(view: &StatusView, last_ms: u64) -> String {
@@ -291,6 +301,7 @@ fn restore_hold(view: &StatusView, last_ms: u64) -> String {
             format_millis(until.saturating_sub(view.cluster_time_ms))
         ),
     };
+
     let mut lines = Vec::new();
     for (name, until) in view.pools_held_until_ms.iter().take(HELD_POOLS_SHOWN) {
         let is_partly_open = view
@@ -315,6 +326,7 @@ fn restore_hold(view: &StatusView, last_ms: u64) -> String {
             all - HELD_POOLS_SHOWN
         )),
     }
+
     if !view.frontends_awaited.is_empty() {
         lines.push(format!(
             "The hold ends early once these frontends report their leases, which they cannot do if restarted: {}",

@@ -193,6 +193,7 @@ pub(super) async fn run(
                 certificate_secs,
                 api: *api,
             };
+
             if *if_missing && let Some(existing) = find_existing(access, &request).await? {
                 output::eprint(format_args!(
                     "Nothing was changed, because token {} has this name and role.",

@@ -63,21 +63,15 @@ impl TraceArguments {
 
 impl ClientSelector {
     fn client(&self) -> Option<TracedClient> {
-        let link_layer = || {
-            self.link_layer
-                .as_ref()
-                .map(|mac| TracedClient::LinkLayer(mac.0.clone()))
-        };
-        let peer = || {
-            self.peer
-                .map(|address| TracedClient::Peer(address.to_bits()))
-        };
-        self.duid
-            .clone()
-            .map(TracedClient::Duid)
-            .or_else(link_layer)
-            .or_else(peer)
-            .or_else(|| self.line.clone().map(TracedClient::Line))
+        if let Some(duid) = &self.duid {
+            Some(TracedClient::Duid(duid.clone()))
+        } else if let Some(mac) = &self.link_layer {
+            Some(TracedClient::LinkLayer(mac.0.clone()))
+        } else if let Some(address) = self.peer {
+            Some(TracedClient::Peer(address.to_bits()))
+        } else {
+            self.line.clone().map(TracedClient::Line)
+        }
     }
 }
 

@@ -28,10 +28,14 @@ pub(super) async fn run(
     plan: &Plan,
     options: &Options,
 ) -> Result<v1::StatusAnswer, Failure> {
-    let (cluster_id, members) = (random_id()?, survey.nodes.iter().map(member).collect());
+    let cluster_id = random_id()?;
+    let members = survey.nodes.iter().map(member).collect();
     let running_id = survey
         .leader()
         .map_or(0, |leader| leader.state().cluster_id);
+
+    // Only the plans that start a cluster continue below, each with the frontends whose leases to
+    // wait for.
     let (plan, frontends) = match plan {
         Plan::Nothing => return wait(access, running_id, BTreeSet::new()).await,
         Plan::Override => {
@@ -83,6 +87,7 @@ pub(super) async fn run(
             )
         }
     };
+
     let replace_running = survey.nodes.iter().any(|node| node.state().is_leader);
     for node in &survey.nodes {
         let request = v1::StartPlanRequest {
@@ -95,10 +100,12 @@ pub(super) async fn run(
             .await
             .map_err(|status| interrupted(node, &status))?;
     }
+
     let status = wait(access, plan.cluster_id, frontends).await?;
     if !options.opens_pools() {
         return Ok(status);
     }
+
     // The plan has carried the other options.
     let request = v1::OverrideWaitRequest {
         same_network: false,
@@ -193,11 +200,13 @@ async fn upload(
     let Some(source) = plan.source.map(|index| &sources[index]) else {
         return Ok(digest);
     };
+
     let bytes = Export {
         header: source.header.clone(),
         rows: source.rows.clone(),
     }
     .encode();
+
     for node in &survey.nodes {
         let pieces: Vec<_> = bytes
             .chunks(PIECE_BYTES)
@@ -222,7 +231,8 @@ fn interrupted(node: &Node, status: &Status) -> Failure {
     } else {
         ExitKind::Refused
     };
-    let (name, why) = (&node.info.name, status.message());
+    let name = &node.info.name;
+    let why = status.message();
     Failure::new(
         kind,
         format!("{name}: {why}\nThe recovery is incomplete. Run this command again to continue."),
@@ -235,7 +245,10 @@ async fn wait(
     cluster_id: u64,
     mut frontends: BTreeSet<String>,
 ) -> Result<v1::StatusAnswer, Failure> {
-    let (poller, access, mut running_since) = (Poller::start(), access.sticky(), None);
+    let poller = Poller::start();
+    let access = access.sticky();
+    let mut running_since = None;
+
     loop {
         let status = access
             .call(async |mut store| store.status(v1::StatusRequest { stale: false }).await)
@@ -246,10 +259,12 @@ async fn wait(
                 .await?;
             continue;
         };
+
         frontends.retain(|name| !status.frontends_handed_over.contains(name));
         if frontends.is_empty() {
             return Ok(status);
         }
+
         let reason = format!(
             "waiting for the leases of {}",
             Vec::from_iter(frontends.clone()).join(", ")

@@ -47,8 +47,10 @@ async fn recover(command: &RecoverCommand, access: &StoreAccess) -> Result<(), F
         output::eprint(text);
         Ok(())
     };
+
     let mut options = Options::from(command.options.clone());
-    // Backups are read first, so that none can be newer than an intact cluster.
+
+    // Backups are read first. One that was taken after the survey could look newer than an intact cluster.
     let (mut sources, histories) = sources::read_backups(&command.backups)?;
     let survey = with_spinner(
         "inspecting store nodes and frontends",
@@ -57,6 +59,7 @@ async fn recover(command: &RecoverCommand, access: &StoreAccess) -> Result<(), F
     .await?;
     sources::update_ages(&mut sources);
     show(report::findings_table(&survey, &sources))?;
+
     let mut plan = match diagnose(&survey, &sources, &options).map_err(refused)? {
         Some(plan) => plan,
         None => {
@@ -71,6 +74,7 @@ async fn recover(command: &RecoverCommand, access: &StoreAccess) -> Result<(), F
             plan_restore(&survey, &sources, &options).map_err(refused)?
         }
     };
+
     let mut report = Report::new(&survey, &sources, &plan, &options);
     show(report.plan.join("\n"))?;
     if plan == Plan::Nothing
@@ -81,11 +85,14 @@ async fn recover(command: &RecoverCommand, access: &StoreAccess) -> Result<(), F
             file.display()
         ))?;
     }
+
     if plan != Plan::Nothing && !command.dry_run {
         if !command.yes {
             let unconfirmed =
                 || Failure::usage("nothing was changed; add --yes to carry out this plan");
             let mut terminal = output::terminal().ok_or_else(unconfirmed)?;
+
+            // The answer changes the plan, so it must come before the final confirmation.
             let question =
                 "Are you sure that the network configuration and host reservations are unchanged?";
             if matches!(&plan, Plan::Restore(restore) if restore.could_use_same_network)
@@ -97,9 +104,11 @@ async fn recover(command: &RecoverCommand, access: &StoreAccess) -> Result<(), F
             }
             confirm::require_yes("Carry out this plan?", terminal)?;
         }
+
         command.store.cancel_first_start()?;
         let access = access.with_nodes(survey.nodes.iter().map(|node| node.address.clone()));
         let status = execute::run(&access, &survey, &sources, &plan, &options).await?;
+
         // An override or a takeover restores nothing.
         if !matches!(plan, Plan::Amend | Plan::TakeOver(_)) {
             for file in &histories {
@@ -114,12 +123,14 @@ async fn recover(command: &RecoverCommand, access: &StoreAccess) -> Result<(), F
                 }
             }
         }
+
         show(format!(
             "\nDone. {}\nTake a new backup.",
             report::service(&status).join("\n")
         ))?;
         report.status = Some(StatusView::new(&status));
     }
+
     match command.output {
         Output::Table => Ok(()),
         format => output::print(format.render(&report, |_| String::new())?),

@@ -48,6 +48,7 @@ fn findings(survey: &Survey, sources: &[Source]) -> Vec<Finding> {
         cluster_id: (id != 0).then(|| ClusterId(id).to_string()),
         state,
     };
+
     let mut found = Vec::new();
     for node in &survey.nodes {
         found.push(finding(
@@ -60,6 +61,7 @@ fn findings(survey: &Survey, sources: &[Source]) -> Vec<Finding> {
     for (name, why) in &survey.unreachable {
         found.push(finding("node", name, 0, format!("unreachable: {why}")));
     }
+
     let mut frontends = BTreeMap::new();
     for (name, session) in survey.frontends() {
         let state = match &session {
@@ -84,6 +86,7 @@ fn findings(survey: &Survey, sources: &[Source]) -> Vec<Finding> {
             (session.map_or(0, |session| session.cluster_id), state),
         );
     }
+
     if let Some(leader) = survey.leader() {
         for name in leader.connected_frontends() {
             frontends.insert(
@@ -97,6 +100,7 @@ fn findings(survey: &Survey, sources: &[Source]) -> Vec<Finding> {
             .into_iter()
             .map(|(name, (id, state))| finding("frontend", &name, id, state)),
     );
+
     for backup in sources.iter().filter(|source| source.is_backup) {
         found.push(finding(
             "backup",
@@ -114,6 +118,7 @@ fn node_state(node: &Node) -> String {
     } else if node.is_empty() {
         return "empty".to_owned();
     }
+
     let role = if node.state().is_leader {
         ", leader"
     } else {
@@ -128,14 +133,13 @@ fn node_state(node: &Node) -> String {
     format!("log index {}{role}{loss}", node.state().last_index)
 }
 
-fn contents(
-    Source {
+fn contents(source: &Source) -> String {
+    let Source {
         header,
         network_version,
         leases,
         ..
-    }: &Source,
-) -> String {
+    } = source;
     let time = if header.unix_ms == 0 {
         String::new()
     } else {
@@ -164,30 +168,11 @@ pub(super) fn findings_table(survey: &Survey, sources: &[Source]) -> String {
 impl Report {
     pub(super) fn new(survey: &Survey, sources: &[Source], plan: &Plan, options: &Options) -> Self {
         let nodes = list(survey.nodes.iter().map(|node| &node.info.name));
-        let (mut source, mut wait_ms) = (None, None);
+        let mut source = None;
+        let mut wait_ms = None;
+
         let (action, mut lines) = match plan {
-            Plan::Nothing => {
-                let mut lines = vec![
-                    "Nothing to recover: the store has a quorum and no sign of data loss."
-                        .to_owned(),
-                ];
-                if options.has_override() {
-                    lines.push(
-                        "The options were not applied, because no restore is waiting.".to_owned(),
-                    );
-                } else {
-                    lines.push(
-                        "If its machines were reverted to a snapshot, add --reverted.".to_owned(),
-                    );
-                }
-                lines.extend(
-                    survey
-                        .leader()
-                        .into_iter()
-                        .flat_map(|leader| service(&leader.status)),
-                );
-                ("none", lines)
-            }
+            Plan::Nothing => ("none", describe_nothing(survey, options)),
             Plan::Override => {
                 let effect = "Plan: stop waiting for lost leases to expire, and dismiss any reports of data loss.";
                 let mut lines = vec![format!("{effect} {DUPLICATES}")];
@@ -234,52 +219,13 @@ impl Report {
                 wait_ms = restore
                     .wait_ms
                     .filter(|ms| *ms == 0 || restore.pool_waits_ms.is_some());
-                let from = match source {
-                    Some(source) => format!("from {} ({})", source.name, contents(source)),
-                    None if restore.survivors.is_empty() => "without any data".to_owned(),
-                    None => "from the running frontends".to_owned(),
-                };
-                let mut lines = vec![format!("Plan: restore the cluster on {nodes} {from}.")];
-                match plan_takeover(survey, sources, options) {
-                    Ok(_) | Err(NoTakeover::NoSurvivor) => {}
-                    Err(why) => lines.push(format!(
-                        "No takeover, which would avoid the restore: {why}."
-                    )),
-                }
-                if survey.is_split() {
-                    lines.extend(describe_split(source));
-                } else if survey.is_reverted(options) && !options.reverted {
-                    lines.push(
-                        "Clients are renewing leases that the store does not know. Continue if it was reverted \
-                         to a snapshot or image. A few such clients after a frontend crash or a migration need \
-                         no restore."
-                            .into(),
-                    );
-                }
-                if survey.nodes.iter().any(|node| !node.is_empty()) {
-                    lines.push(
-                        "Each node's current data is moved to `replaced-N` in its data directory."
-                            .into(),
-                    );
-                }
-                lines.extend(losses(survey, restore, source, options));
-                if source.is_none()
-                    && survey
-                        .frontends()
-                        .values()
-                        .flatten()
-                        .any(|session| session.cluster_id == 0)
-                {
-                    lines.push(
-                        "Without a backup, frontends of older releases WILL DISCARD their leases."
-                            .into(),
-                    );
-                }
-                lines.extend(risks(options));
-                lines.extend(forecast(restore, source, options));
-                ("restore", lines)
+                (
+                    "restore",
+                    describe_restore(survey, sources, restore, options),
+                )
             }
         };
+
         if !survey.unreachable.is_empty() {
             let advice = match plan {
                 Plan::Nothing | Plan::Override | Plan::Amend => "Start or replace these nodes.",
@@ -295,19 +241,87 @@ impl Report {
                 list(survey.unreachable.keys())
             ));
         }
-        let (source, wait_ms) = (
-            source.map(|s| s.name.clone()),
-            wait_ms.filter(|ms| *ms != u64::MAX),
-        );
+
         Self {
             found: findings(survey, sources),
             action,
-            source,
-            wait_ms,
+            source: source.map(|source| source.name.clone()),
+            wait_ms: wait_ms.filter(|ms| *ms != u64::MAX),
             plan: lines,
             status: None,
         }
     }
+}
+
+fn describe_nothing(survey: &Survey, options: &Options) -> Vec<String> {
+    let mut lines =
+        vec!["Nothing to recover: the store has a quorum and no sign of data loss.".to_owned()];
+    if options.has_override() {
+        lines.push("The options were not applied, because no restore is waiting.".to_owned());
+    } else {
+        lines.push("If its machines were reverted to a snapshot, add --reverted.".to_owned());
+    }
+
+    if let Some(leader) = survey.leader() {
+        lines.extend(service(&leader.status));
+    }
+    lines
+}
+
+fn describe_restore(
+    survey: &Survey,
+    sources: &[Source],
+    restore: &Restore,
+    options: &Options,
+) -> Vec<String> {
+    let nodes = list(survey.nodes.iter().map(|node| &node.info.name));
+    let source = restore.source.map(|index| &sources[index]);
+    let from = match source {
+        Some(source) => format!("from {} ({})", source.name, contents(source)),
+        None if restore.survivors.is_empty() => "without any data".to_owned(),
+        None => "from the running frontends".to_owned(),
+    };
+    let mut lines = vec![format!("Plan: restore the cluster on {nodes} {from}.")];
+
+    match plan_takeover(survey, sources, options) {
+        Ok(_) | Err(NoTakeover::NoSurvivor) => {}
+        Err(why) => lines.push(format!(
+            "No takeover, which would avoid the restore: {why}."
+        )),
+    }
+
+    if survey.is_split() {
+        lines.extend(describe_split(source));
+    } else if survey.is_reverted(options) && !options.reverted {
+        lines.push(
+            "Clients are renewing leases that the store does not know. Continue if it was reverted \
+             to a snapshot or image. A few such clients after a frontend crash or a migration need \
+             no restore."
+                .into(),
+        );
+    }
+
+    if survey.nodes.iter().any(|node| !node.is_empty()) {
+        lines.push(
+            "Each node's current data is moved to `replaced-N` in its data directory.".into(),
+        );
+    }
+    lines.extend(losses(survey, restore, source, options));
+    if source.is_none()
+        && survey
+            .frontends()
+            .values()
+            .flatten()
+            .any(|session| session.cluster_id == 0)
+    {
+        lines.push(
+            "Without a backup, frontends of older releases WILL DISCARD their leases.".into(),
+        );
+    }
+
+    lines.extend(risks(options));
+    lines.extend(forecast(restore, source, options));
+    lines
 }
 
 fn describe_takeover(survey: &Survey, takeover: &Takeover, options: &Options) -> Vec<String> {
@@ -375,6 +389,7 @@ fn losses(
             list(survivors)
         ));
     }
+
     if let Some(source) = source
         && *network_version > 0
         && restore.lost.is_some()
@@ -399,6 +414,7 @@ fn losses(
             lines.push("The network configuration is unchanged.".to_owned());
         }
     }
+
     let has_old_data = source.is_some() && !restore.is_source_accidental;
     let lost = match (has_old_data, survivors.is_empty()) {
         (true, false) => "any events and audit records that are newer than the restored data.",
@@ -431,6 +447,7 @@ fn losses(
             list(missing)
         ));
     }
+
     let outdated = source.map_or(0, |source| source.outdated_leases);
     if outdated > 0 && !restore.is_complete && !options.trust_renewals && !options.without_waiting {
         lines.push(format!(
@@ -474,6 +491,7 @@ fn forecast(restore: &Restore, source: Option<&Source>, options: &Options) -> Ve
             "New clients: served after the handover, normally within seconds{caveat}."
         )];
     }
+
     let mut lines = match (&restore.pool_waits_ms, restore.wait_ms) {
         (Some(waits), _) => waiting(waits, source.is_some_and(|source| source.has_open_pools)),
         (None, Some(wait_ms)) => vec![format!(
@@ -488,6 +506,7 @@ fn forecast(restore: &Restore, source: Option<&Source>, options: &Options) -> Ve
                 .to_owned(),
         ],
     };
+
     if !restore.serving.is_empty() && restore.wait_ms != Some(0) {
         lines.push(format!(
             "Meanwhile, they are served from the remaining ranges of {}.",
@@ -514,6 +533,7 @@ pub(super) fn service(status: &v1::StatusAnswer) -> Vec<String> {
     } else if wait_ms(status.grants_held_until_ms) == 0 {
         return vec!["All pools are open to new clients.".to_owned()];
     }
+
     let mut waits: BTreeMap<_, _> = status
         .held_pools
         .iter()
@@ -523,6 +543,7 @@ pub(super) fn service(status: &v1::StatusAnswer) -> Vec<String> {
         // Release 0.3.0 has one wait for all pools.
         waits.insert("any pool".to_owned(), wait_ms(status.grants_held_until_ms));
     }
+
     let is_held = |name: &&String| waits.contains_key(configured_name(name));
     let (partly, open): (Vec<_>, Vec<_>) = status.pools_not_held.iter().partition(is_held);
     let mut lines = waiting(&waits, !open.is_empty());
@@ -532,6 +553,7 @@ pub(super) fn service(status: &v1::StatusAnswer) -> Vec<String> {
             list(partly)
         ));
     }
+
     if !status.frontends_awaited.is_empty() {
         lines.push(format!(
             "No leases have been handed over by {}. If they are merely disconnected, reconnecting them without a \
@@ -553,6 +575,7 @@ fn waiting(waits_ms: &BTreeMap<String, u64>, has_open_pools: bool) -> Vec<String
     if waits_ms.is_empty() {
         return vec!["New clients: served immediately.".to_owned()];
     }
+
     let describe = |(name, ms): (&String, &u64)| match *ms {
         u64::MAX => format!("{name} ({UNLIMITED})"),
         ms => format!("{name} ({})", format_millis(ms)),

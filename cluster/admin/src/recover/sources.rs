@@ -23,42 +23,64 @@ pub(super) fn update_ages(sources: &mut [Source]) {
     }
 }
 
-fn load(name: String, is_backup: bool, Export { header, rows }: Export) -> Result<Source, Failure> {
+fn load(name: String, is_backup: bool, export: Export) -> Result<Source, Failure> {
+    let Export { header, rows } = export;
     let age = header.age(unix_ms());
     Source::new(name.clone(), is_backup, header, age, rows)
         .map_err(|error| Failure::other(format!("cannot read the data of {name}: {error}")))
 }
 
-/// Reads the newest backup of each cluster, and finds the newest with lease history. Unusable files in a directory are
-/// skipped with a warning.
-pub(super) fn read_backups(paths: &[PathBuf]) -> Result<(Vec<Source>, Vec<PathBuf>), Failure> {
-    let mut histories: BTreeMap<ClusterId, (u64, PathBuf)> = BTreeMap::new();
-    let mut newest: BTreeMap<ClusterId, (String, Export)> = BTreeMap::new();
-    let mut read = |file: &Path| {
+/// The most recent of the backups read so far, for each cluster.
+#[derive(Default)]
+struct Backups {
+    /// The file's name and contents.
+    newest: BTreeMap<ClusterId, (String, Export)>,
+    /// The log index and path of the newest backup that has lease history.
+    histories: BTreeMap<ClusterId, (u64, PathBuf)>,
+}
+
+impl Backups {
+    fn read(&mut self, file: &Path) -> Result<(), Failure> {
         let mut rows = Vec::new();
         let reader = export::Reader::open(file, |row| rows.push((row.key, row.value)))
             .map_err(Failure::other)?;
-        let (id, index) = (reader.header.id(), reader.header.applied_index);
-        if reader.has_history() && histories.get(&id).is_none_or(|(other, _)| *other < index) {
-            histories.insert(id, (index, file.to_owned()));
+        let id = reader.header.id();
+        let index = reader.header.applied_index;
+
+        if reader.has_history()
+            && self
+                .histories
+                .get(&id)
+                .is_none_or(|(other, _)| *other < index)
+        {
+            self.histories.insert(id, (index, file.to_owned()));
         }
-        let export = Export {
-            header: reader.header,
-            rows,
-        };
-        if newest
+
+        if self
+            .newest
             .get(&id)
             .is_none_or(|(_, other)| other.header.applied_index < index)
         {
-            newest.insert(id, (file.display().to_string(), export));
+            let export = Export {
+                header: reader.header,
+                rows,
+            };
+            self.newest.insert(id, (file.display().to_string(), export));
         }
-        Ok::<(), Failure>(())
-    };
+        Ok(())
+    }
+}
+
+/// Reads the newest backup of each cluster, and finds the newest with lease history. Unusable files in a directory are
+/// skipped with a warning.
+pub(super) fn read_backups(paths: &[PathBuf]) -> Result<(Vec<Source>, Vec<PathBuf>), Failure> {
+    let mut backups = Backups::default();
     for path in paths {
         if !path.is_dir() {
-            read(path)?;
+            backups.read(path)?;
             continue;
         }
+
         let failed = |error| Failure::other(format!("{}: {error}", path.display()));
         for entry in path.read_dir().map_err(failed)? {
             let file = entry.map_err(failed)?.path();
@@ -66,12 +88,14 @@ pub(super) fn read_backups(paths: &[PathBuf]) -> Result<(Vec<Source>, Vec<PathBu
                 && file
                     .extension()
                     .is_none_or(|extension| extension != "restored")
-                && let Err(error) = read(&file)
+                && let Err(error) = backups.read(&file)
             {
                 output::eprint(format_args!("warning: skipping {error}"));
             }
         }
     }
+
+    let Backups { newest, histories } = backups;
     if newest.is_empty()
         && let Some(dir) = paths.first()
     {
@@ -80,6 +104,7 @@ pub(super) fn read_backups(paths: &[PathBuf]) -> Result<(Vec<Source>, Vec<PathBu
             dir.display()
         )));
     }
+
     let sources = newest
         .into_values()
         .map(|(name, export)| load(name, true, export));
@@ -100,6 +125,7 @@ pub(super) async fn download(
         .filter(|node| !node.is_empty())
         .collect();
     nodes.sort_by_key(|node| (node.state().is_leader, node.state().last_index));
+
     let mut sources = Vec::new();
     while let Some(node) = nodes.pop() {
         if let Some(export) = download_from(access, node).await? {
@@ -121,7 +147,8 @@ pub(super) async fn download(
 /// Returns `None` if the node's cluster was never bootstrapped.
 async fn download_from(access: &StoreAccess, node: &Node) -> Result<Option<Export>, Failure> {
     let failed = |status: Status| {
-        let (name, why) = (&node.info.name, status.message());
+        let name = &node.info.name;
+        let why = status.message();
         let message =
             format!("cannot export the data of {name}: {why}; try again, or stop that node");
         Failure::new(ExitKind::Unreachable, message)
@@ -131,6 +158,7 @@ async fn download_from(access: &StoreAccess, node: &Node) -> Result<Option<Expor
             "cannot write a temporary file: {error}; set TMPDIR"
         ))
     };
+
     let mut pieces = match client(node, access)?
         .download_export(v1::DownloadExportRequest {})
         .await
@@ -147,6 +175,7 @@ async fn download_from(access: &StoreAccess, node: &Node) -> Result<Option<Expor
         }
         response => response.map_err(failed)?.into_inner(),
     };
+
     let mut file = tempfile::NamedTempFile::new().map_err(unwritable)?;
     while let Some(piece) = pieces.message().await.map_err(failed)? {
         file.write_all(&piece.octets).map_err(unwritable)?;

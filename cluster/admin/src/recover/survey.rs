@@ -54,10 +54,13 @@ fn recovery(channel: StoreChannel) -> RecoveryClient<StoreChannel> {
 /// rolled-back cluster looks healthy until its frontends connect.
 pub(super) async fn take(access: &StoreAccess, lost: &[String]) -> Result<Survey, Failure> {
     let started = Instant::now();
-    let (mut last, mut changed) = (Vec::new(), started);
+    let mut last = Vec::new();
+    let mut changed = started;
+
     loop {
         let began = Instant::now();
         let survey = inspect(access, lost).await?;
+
         let states: Vec<_> = survey
             .nodes
             .iter()
@@ -70,16 +73,15 @@ pub(super) async fn take(access: &StoreAccess, lost: &[String]) -> Result<Survey
             })
             .collect();
         if states != last {
-            (last, changed) = (states, Instant::now());
+            last = states;
+            changed = Instant::now();
         }
+
         let is_electing =
             survey.leader().is_none() && survey.nodes.iter().any(|node| survey.can_elect(node));
-        // Clients are waiting for a takeover, and frontends have had time to reach a node that has been up for long.
-        let is_lone_survivor = !lost.is_empty()
-            && survey.leader().is_none()
-            && matches!(&survey.nodes[..], [node] if node.voters().count() == 2 && Duration::from_millis(node.info.uptime_ms) >= QUIET_PERIOD);
-        let has_waited = is_lone_survivor || began >= changed + QUIET_PERIOD;
+        let has_waited = is_lone_survivor(&survey, lost) || began >= changed + QUIET_PERIOD;
         let is_settled = has_waited && !is_electing && !survey.is_detection_pending();
+
         if is_settled || began > started + ELECTION_TIMEOUT {
             if !survey.nodes.is_empty() {
                 return Ok(survey);
@@ -88,6 +90,19 @@ pub(super) async fn take(access: &StoreAccess, lost: &[String]) -> Result<Survey
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     }
+}
+
+/// Whether the only reachable node is one of two voters, and is ready for a takeover. Clients are waiting for that, so
+/// the quiet period is skipped if the node has been up long enough for the frontends to reach it.
+fn is_lone_survivor(survey: &Survey, lost: &[String]) -> bool {
+    let [node] = &survey.nodes[..] else {
+        return false;
+    };
+
+    !lost.is_empty()
+        && survey.leader().is_none()
+        && node.voters().count() == 2
+        && Duration::from_millis(node.info.uptime_ms) >= QUIET_PERIOD
 }
 
 /// Describes the attempts in one line, for a list in which `address` already labels them.
@@ -114,6 +129,7 @@ fn nothing_reachable(survey: &Survey) -> Failure {
             why: why.clone(),
         });
     }
+
     let mut failure = Failure::from(AdminError::Unreachable {
         tried,
         is_outcome_unknown: false,
@@ -132,6 +148,7 @@ async fn inspect(access: &StoreAccess, lost: &[String]) -> Result<Survey, Failur
     let mut tried = Vec::new();
     let mut errors = BTreeMap::new();
     let mut calls = FuturesUnordered::new();
+
     loop {
         let missing = survey.missing_peers().map(|(_, address)| address);
         for address in known.iter().chain(missing) {
@@ -165,6 +182,8 @@ async fn inspect(access: &StoreAccess, lost: &[String]) -> Result<Survey, Failur
             Err(refused) => return Err(refused.into()),
         }
     }
+
+    // The responses arrive in any order, so restore the order of the addresses.
     survey
         .nodes
         .sort_by_key(|node| tried.iter().position(|address| *address == node.address));
@@ -179,6 +198,8 @@ async fn inspect(access: &StoreAccess, lost: &[String]) -> Result<Survey, Failur
         .missing_peers()
         .map(|(name, address)| (name.clone(), why(address)))
         .collect();
+
+    // A failed address that no node knows has no name, so it is listed under the address itself.
     errors.retain(|address, _| {
         survey
             .nodes

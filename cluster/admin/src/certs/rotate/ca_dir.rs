@@ -54,11 +54,11 @@ impl CaDir {
                 dir: dir.to_owned(),
             });
         }
+
         let guard = lock(dir)?;
-        let (cas, crls) = (
-            Bundle::from_ca_dir(dir)?,
-            Bundle::crls(&dir.join(CRL_FILE))?,
-        );
+        let cas = Bundle::from_ca_dir(dir)?;
+        let crls = Bundle::crls(&dir.join(CRL_FILE))?;
+
         let is_second = |name: &str| {
             read_key(&dir.join(name)).map(|key| cas.find_by_key(&key) == cas.items.get(1))
         };
@@ -76,6 +76,7 @@ impl CaDir {
                 });
             }
         };
+
         Ok(Self {
             dir: dir.to_owned(),
             stage,
@@ -97,6 +98,7 @@ impl CaDir {
             self.write_key(NEXT_KEY_FILE, &KeyPair::generate()?.serialize_pem())?;
             self.stage = Stage::Started;
         }
+
         if self.stage == Stage::Started {
             let unusable = |detail| CertsError::Content {
                 path: next.clone(),
@@ -104,6 +106,7 @@ impl CaDir {
             };
             let old = self.newest().clone();
             let (certificate, crl) = self_signed(&old.cluster, read_key(&next)?)?;
+
             // Write the CRL first, because nodes cannot use a CA without one.
             let mut crls = self.crls.items.clone();
             crls.retain(|crl| crl.ca_subject == old.ca_subject);
@@ -144,9 +147,11 @@ impl CaDir {
                 detail,
             });
         }
+
         self.cas.set(vec![new])?;
         self.crls.set(crls)?;
         self.stage = Stage::Idle;
+
         let old = self.dir.join(OLD_KEY_FILE);
         match fs::remove_file(&old) {
             Err(error) if error.kind() != ErrorKind::NotFound => Err(file_error(&old)(error)),

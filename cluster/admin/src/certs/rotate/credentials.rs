@@ -51,6 +51,7 @@ pub(in crate::certs) fn site_dirs(
         .iter()
         .map(|path| canonical(path))
         .collect::<Result<BTreeSet<_>, _>>()?;
+
     let dir = canonical(dir)?;
     if let Some(site) = dir.parent() {
         let machines = site.join("machines");
@@ -67,6 +68,7 @@ pub(in crate::certs) fn site_dirs(
             dirs.insert(canonical(&path)?);
         }
     }
+
     dirs.insert(dir);
     Ok(dirs)
 }
@@ -98,11 +100,13 @@ pub(super) fn find(ca: &CaDir, dir: &Path) -> Result<Vec<Credential>, CertsError
         if cert.ends_with(CA_FILE) || !key.exists() {
             continue;
         }
+
         let certificate = first_certificate(&cert)?;
         // Other programs may keep their certificates here, too.
         let Ok(facts) = certificate_info(&certificate) else {
             continue;
         };
+
         let status = match ca.cas.signer_of(&cert) {
             None => CertStatus::Foreign,
             Some(_) if is_revoked(&ca.dir, &cert)? => CertStatus::Revoked,
@@ -138,6 +142,7 @@ impl Credential {
     ) -> Result<Option<String>, CertsError> {
         let key = KeyPair::generate()?;
         let old = first_certificate(&self.cert)?;
+
         // Keep the time, so that a revocation in the store still applies.
         let facts = certificate_info(&old)?;
         let origin = facts
@@ -150,13 +155,16 @@ impl Credential {
             &key,
             origin.as_ref(),
         )?;
+
         // Stage both first, so that they mismatch only between the two renames.
         let new_key = StagedFile::replacing(&self.key, &key.serialize_pem());
         let new_cert = StagedFile::replacing(&self.cert, &certificate.pem())
             .map_err(file_error(&self.cert))?;
+
         // The old certificate stays valid during the overlap, and revoking it requires a copy.
         let old_copy_error = ca.save_copy(&self.identity, &old, &read(&self.cert)?);
         let copy_error = ca.save_copy(&self.identity, certificate.der(), &certificate.pem());
+
         commit_key(&self.key, new_key)?;
         new_cert.commit().map_err(file_error(&self.cert))?;
         Ok(copy_error.or(old_copy_error))
@@ -178,7 +186,9 @@ pub(super) fn update_trust(ca: &CaDir, dir: &Path) -> Result<bool, CertsError> {
             .collect();
         theirs.set(items)
     };
-    let (ca_file, crl_file) = (dir.join(CA_FILE), dir.join(CRL_FILE));
+
+    let ca_file = dir.join(CA_FILE);
+    let crl_file = dir.join(CRL_FILE);
     let crls_changed = crl_file.exists() && merge(Bundle::crls(&crl_file)?, &ca.crls)?;
     let cas_changed = ca_file.exists() && merge(Bundle::certificates(&ca_file)?, &ca.cas)?;
     Ok(crls_changed || cas_changed)

@@ -86,6 +86,7 @@ impl ReadinessArgs {
         if self.force {
             return Ok(());
         }
+
         if obstacles.is_empty() {
             obstacles = readiness::check(&self.store, ca, requirement).map_err(|failure| {
                 let advice = "Nothing was changed because the cluster's readiness could not be checked. If the \
@@ -96,6 +97,7 @@ impl ReadinessArgs {
         if obstacles.is_empty() {
             return Ok(());
         }
+
         let list = obstacles.join("\n  ");
         Err(Failure::new(
             ExitKind::NeedsAttention,
@@ -110,6 +112,7 @@ impl ReadinessArgs {
 pub(super) fn run(step: &Step) -> Result<(), Failure> {
     let (Step::Trust(places) | Step::Reissue { places, .. } | Step::Finish { places, .. }) = step;
     let mut rotation = Rotation::open(places)?;
+
     // Print only at the end, so that a broken pipe cannot interrupt a step.
     let result = match step {
         Step::Trust(_) => rotation.trust(),
@@ -119,6 +122,7 @@ pub(super) fn run(step: &Step) -> Result<(), Failure> {
     if result.is_ok() && !matches!(step, Step::Trust(_)) {
         rotation.check_signer();
     }
+
     if !rotation.messages.is_empty() {
         output::print(rotation.messages.join("\n"))?;
     }
@@ -137,11 +141,15 @@ impl Rotation {
     /// Reads all files up front, so that an invalid one is detected before anything is changed.
     fn open(args: &DirArgs) -> Result<Self, CertsError> {
         let ca = CaDir::open(&args.dir)?;
-        let (mut dirs, mut all) = (Vec::new(), Vec::new());
+
+        let mut dirs = Vec::new();
+        let mut all = Vec::new();
         for dir in site_dirs(&args.dir, &args.folders)? {
             let credentials = credentials::find(&ca, &dir)?;
             let ca_file = dir.join(CA_FILE);
-            // Skip directories whose certificates are all from another CA.
+
+            // A directory without certificates belongs to this cluster if it already trusts one of its CAs. A directory
+            // whose certificates are all from another CA does not.
             let trusts_us = credentials.is_empty() && ca_file.exists() && {
                 let theirs = Bundle::certificates(&ca_file)?.items;
                 theirs
@@ -157,6 +165,7 @@ impl Rotation {
             }
             all.extend(credentials);
         }
+
         Ok(Self {
             ca,
             dirs,
@@ -186,8 +195,10 @@ impl Rotation {
             }
             Stage::Switched => {}
         }
+
         // A newly specified directory must trust the new CA before it gets a new certificate.
         self.distribute_trust()?;
+
         let issuer = CertificateAuthority::open(&self.ca.dir)?;
         for owner in &self.credentials {
             let what = match owner.status {
@@ -212,6 +223,7 @@ impl Rotation {
                 owner.identity
             ));
         }
+
         self.messages.extend(self.not_reissued()?);
         self.suggest_next(
             "Copy each new certificate and key to its node or user.",
@@ -261,6 +273,7 @@ impl Rotation {
                 );
             }
         }
+
         self.ca.drop_old()?;
         self.distribute_trust()?;
         self.messages.push(format!(
@@ -292,7 +305,10 @@ impl Rotation {
                 .filter(move |copy| copy.signer == signer)
                 .map(|copy| &copy.identity)
         };
-        let (old, new): (BTreeSet<_>, BTreeSet<_>) = (of(0).collect(), of(1).collect());
+        // Index 0 is the old CA, and 1 the new one.
+        let old: BTreeSet<_> = of(0).collect();
+        let new: BTreeSet<_> = of(1).collect();
+
         let messages = old.difference(&new).map(|owner| {
             let flags =
                 format!("--dir {} --role {} --name {}", self.ca.dir.display(), owner.role(), owner.name());
@@ -307,12 +323,8 @@ impl Rotation {
 
     /// The signer is not replaced automatically, because it would also renew certificates made with a stolen key.
     fn check_signer(&mut self) {
-        if Signer::load(
-            &self.ca.dir.join(SIGNER_FILE),
-            &[self.ca.newest().der.clone().into()],
-        )
-        .is_err()
-        {
+        let newest = [self.ca.newest().der.clone().into()];
+        if Signer::load(&self.ca.dir.join(SIGNER_FILE), &newest).is_err() {
             self.messages.push(format!(
                 "The signer still belongs to the old CA. Replace it before `finish`, or afterwards if a key was \
                  stolen: leasehold certs signer --dir {}",

@@ -33,8 +33,11 @@ pub(super) fn check(
     new: &str,
     requirement: Requirement,
 ) -> Result<Vec<String>, Failure> {
-    let (access, runtime, start) = (store.access()?, runtime()?, Instant::now());
+    let access = store.access()?;
+    let runtime = runtime()?;
+    let start = Instant::now();
     store.print_context();
+
     let mut found = loop {
         let status =
             access.call(async |mut store| store.status(v1::StatusRequest::default()).await);
@@ -54,6 +57,7 @@ pub(super) fn check(
         }
         std::thread::sleep(POLL);
     };
+
     found.extend(
         obstacle(Some(&process_info(access.security())), new, requirement)
             .map(|why| format!("this profile {why}")),
@@ -68,37 +72,35 @@ fn obstacles(
     new: &str,
     requirement: Requirement,
 ) -> Vec<String> {
-    let partners = status
+    let mut all = BTreeSet::new();
+    for node in nodes {
+        all.insert((Role::Store.as_str(), node.name.as_str()));
+    }
+    for name in status
         .relationships
         .iter()
-        .flat_map(|r| [&r.primary, &r.secondary]);
-    let all: BTreeSet<(&str, &String)> =
-        (nodes.iter().map(|node| (Role::Store.as_str(), &node.name)))
-            .chain(
-                partners
-                    .filter(|name| !name.is_empty())
-                    .map(|name| (Role::Frontend.as_str(), name)),
-            )
-            .chain(
-                status
-                    .processes
-                    .iter()
-                    .map(|process| (process.role.as_str(), &process.name)),
-            )
-            .collect();
-    let describe = |(role, name): (&str, &String)| {
+        .flat_map(|r| [&r.primary, &r.secondary])
+    {
+        if !name.is_empty() {
+            all.insert((Role::Frontend.as_str(), name.as_str()));
+        }
+    }
+    for process in &status.processes {
+        all.insert((process.role.as_str(), process.name.as_str()));
+    }
+
+    let mut found = Vec::new();
+    for (role, name) in all {
         let reported = status
             .processes
             .iter()
-            .find(|process| process.role == role && process.name == *name);
-        obstacle(
-            reported.and_then(|process| process.info.as_ref()),
-            new,
-            requirement,
-        )
-        .map(|why| format!("{role} {name} {why}"))
-    };
-    all.into_iter().filter_map(describe).collect()
+            .find(|process| process.role == role && process.name == name);
+        let info = reported.and_then(|process| process.info.as_ref());
+        if let Some(why) = obstacle(info, new, requirement) {
+            found.push(format!("{role} {name} {why}"));
+        }
+    }
+    found
 }
 
 fn obstacle(
@@ -111,6 +113,7 @@ fn obstacle(
             "is down, so its certificates cannot be checked; start it or remove it from the cluster",
         );
     };
+
     if info.trusted.is_empty() {
         Some(
             "does not report its trusted CAs because it runs an older release or does not use TLS; \

@@ -100,26 +100,42 @@ impl BackupArguments {
         global: &GlobalOptions,
         access: &StoreAccess,
     ) -> Result<String, Failure> {
-        if !self.merge_history {
-            let message = |view: &BackupView| {
-                format!(
-                    "Wrote and verified the backup {} {}",
-                    view.file,
-                    contents(view)
-                )
-            };
-            let to = Location::for_writing(&self.file)?;
-            let view = self.take(&to, access, global.stale).await?;
-            let summary = global.render(&view, message)?;
-            if !to.is_stream() {
-                return Ok(summary);
-            }
+        if self.merge_history {
+            self.run_merge(global, access).await
+        } else {
+            self.run_backup(global, access).await
+        }
+    }
 
-            to.copy_to_stdout()?;
-            output::eprint(summary);
-            return Ok(String::new());
+    async fn run_backup(
+        &self,
+        global: &GlobalOptions,
+        access: &StoreAccess,
+    ) -> Result<String, Failure> {
+        let to = Location::for_writing(&self.file)?;
+        let view = self.take(&to, access, global.stale).await?;
+        let summary = global.render(&view, |view| {
+            format!(
+                "Wrote and verified the backup {} {}",
+                view.file,
+                contents(view)
+            )
+        })?;
+        if !to.is_stream() {
+            return Ok(summary);
         }
 
+        // Standard output carries the backup itself.
+        to.copy_to_stdout()?;
+        output::eprint(summary);
+        Ok(String::new())
+    }
+
+    async fn run_merge(
+        &self,
+        global: &GlobalOptions,
+        access: &StoreAccess,
+    ) -> Result<String, Failure> {
         let from = Location::for_reading(&self.file)?;
         let changes = merge_history(access, &from.file)
             .await?
@@ -150,6 +166,7 @@ impl BackupArguments {
         let status = access
             .call(async |mut store| store.status(v1::StatusRequest { stale }).await)
             .await?;
+
         let at_least_index = if stale { 0 } else { status.applied_index };
         let request = v1::BackupRequest {
             at_least_index,
@@ -158,6 +175,7 @@ impl BackupArguments {
         let mut chunks = access
             .call(async |mut store| store.backup(request).await)
             .await?;
+
         let progress = progress();
         let interrupted = |why: &str| {
             Failure::new(
@@ -174,17 +192,17 @@ impl BackupArguments {
             draft.append(&chunk.octets).map_err(Failure::other)?;
             progress.inc(chunk.octets.len() as u64);
         }
+
         progress.set_message("received, verifying");
         Self::keep_other_cluster(&to.file, status.cluster_id)?;
-        Ok(Self::view(
-            to,
-            draft
-                .verify_and_persist(self.history)
-                .map_err(Failure::other)?,
-        ))
+        let report = draft
+            .verify_and_persist(self.history)
+            .map_err(Failure::other)?;
+        Ok(Self::view(to, report))
     }
 
-    /// After a mistake in a recovery, the file that is about to be replaced may be the only copy of the leases.
+    /// Keeps a copy of the file that is about to be replaced, if it is a backup of another cluster. After a mistake in
+    /// a recovery, it may be the only copy of the leases.
     fn keep_other_cluster(file: &Path, cluster_id: u64) -> Result<(), Failure> {
         let existing = Reader::open(file, drop)
             .ok()
@@ -192,6 +210,7 @@ impl BackupArguments {
         let Some(id) = existing.filter(|id| cluster_id != 0 && id.0 != cluster_id) else {
             return Ok(());
         };
+
         let kept = file.with_added_extension(id.to_string());
         std::fs::copy(file, &kept)
             .and_then(|_| std::fs::File::open(&kept)?.sync_all())
@@ -240,21 +259,26 @@ pub(crate) async fn merge_history(
     if !reader.has_history() {
         return Ok(None);
     }
+
     let access = access.sticky();
     let status = access
         .call(async |mut store| store.status(v1::StatusRequest { stale: false }).await)
         .await?;
     if status.cluster != reader.header.cluster {
-        let (file, other) = (file.display(), reader.header.cluster);
+        let file = file.display();
+        let other = reader.header.cluster;
         return Err(Failure::other(format!(
             "{file} is from cluster `{other}`, not `{}`",
             status.cluster
         )));
     }
-    let (progress, mut changes, mut first_node) =
-        (progress().with_message("of lease history sent"), 0, None);
+
+    let progress = progress().with_message("of lease history sent");
+    let mut changes = 0;
+    let mut first_node = None;
     while reader.has_history() {
-        let (mut request, mut bytes) = (v1::MergeHistoryRequest::default(), 0);
+        let mut request = v1::MergeHistoryRequest::default();
+        let mut bytes = 0;
         while bytes < MERGE_BYTES
             && let Some(page) = reader.next_page().map_err(Failure::other)?
         {
@@ -262,6 +286,7 @@ pub(crate) async fn merge_history(
             changes += page.changes.len();
             request.pages.push(page);
         }
+
         let node = access
             .call(async |mut store| store.merge_history(request.clone()).await)
             .await?

@@ -78,17 +78,18 @@ pub(super) async fn run(
         unserved: true,
     };
     let answer = search(access, &request).await?;
-    let (mut view, mut found_hosts) = (
-        ResultsView {
-            more: answer.more,
-            ..Default::default()
-        },
-        Vec::new(),
-    );
-    let clock = WallClock::of_response(&answer.clock, answer.cluster_time_ms, 0);
-    (view.unserved, view.unserved_error) = of_search(&answer);
-    view.more |= answer.unserved.is_some_and(|found| found.more);
+
+    let (unserved, unserved_error) = of_search(&answer);
+    let mut view = ResultsView {
+        unserved,
+        unserved_error,
+        more: answer.more || answer.unserved.is_some_and(|found| found.more),
+        ..Default::default()
+    };
     let mut is_empty = answer.results.is_empty() && view.unserved.is_empty();
+
+    let clock = WallClock::of_response(&answer.clock, answer.cluster_time_ms, 0);
+    let mut found_hosts = Vec::new();
     for v1::SearchResult {
         record,
         matched_by,
@@ -100,6 +101,7 @@ pub(super) async fn run(
         if !matched_text.is_empty() && !view.partial_matches.contains(&partial_match) {
             view.partial_matches.push(partial_match);
         }
+
         match record {
             Some(Record::Lease(info)) => view.leases.push(LeaseMatch {
                 row: LeaseRow::new(&info),
@@ -115,6 +117,7 @@ pub(super) async fn run(
             None => {}
         }
     }
+
     if !found_hosts.is_empty() {
         let notation = notation(access, global.stale).await?;
         view.hosts = found_hosts
@@ -122,6 +125,7 @@ pub(super) async fn run(
             .map(|info| HostRow(HostReservation::new(&notation, info)))
             .collect();
     }
+
     if let Some(found) = &answer.history {
         history::warn_missing(&found.node, &found.missing);
         history::warn_outages(&found.outages);
@@ -129,6 +133,7 @@ pub(super) async fn run(
         view.more |= found.more;
         is_empty &= found.holdings.is_empty();
     }
+
     if !answer.history_error.is_empty() {
         output::eprint(format_args!(
             "warning: cannot search the lease history: {}",
@@ -149,6 +154,7 @@ pub(super) async fn run(
     } else if is_empty {
         output::eprint("nothing found; add --partial to match part of an identifier");
     }
+
     global.render(&view, format_sections)
 }
 
@@ -182,6 +188,7 @@ fn format_sections(view: &ResultsView) -> String {
             view.partial_matches.join("\n"),
         ),
     ];
+
     let shown = sections.into_iter().filter(|(_, len, _)| *len > 0);
     shown
         .map(|(title, _, rows)| format!("{title}:\n{rows}"))

@@ -108,6 +108,7 @@ pub(super) async fn run(
     action: &FrontendAction,
 ) -> Result<String, Failure> {
     confirm_down(global, action)?;
+
     let (frontend, done, sessions) = match action {
         FrontendAction::Drain { frontend } | FrontendAction::Undrain { frontend } => {
             let on = matches!(action, FrontendAction::Drain { .. });
@@ -121,6 +122,7 @@ pub(super) async fn run(
             if !response.warnings.is_empty() {
                 output::eprint(response.warnings.join("\n"));
             }
+
             let done = match (on, response.changed) {
                 (true, true) => "draining",
                 (true, false) => "was draining already",
@@ -134,14 +136,15 @@ pub(super) async fn run(
             relationship,
             if_missing,
         } => {
-            let done =
-                if *if_missing && membership::is_added(access, frontend, relationship).await? {
-                    "was added already"
-                } else {
-                    membership::add(access, frontend, relationship, &mut output::eprint)
-                        .await?
-                        .1
-                };
+            let done = if *if_missing
+                && membership::is_added(access, frontend, relationship).await?
+            {
+                "was added already"
+            } else {
+                let (_, done) =
+                    membership::add(access, frontend, relationship, &mut output::eprint).await?;
+                done
+            };
             (frontend, done, Vec::new())
         }
         FrontendAction::Retire { frontend, yes } => (
@@ -162,17 +165,15 @@ pub(super) async fn run(
         | FrontendAction::WithdrawDown { frontend } => {
             let withdraw = matches!(action, FrontendAction::WithdrawDown { .. });
             let response = declare_down(access, frontend, withdraw).await?;
-            (
-                frontend,
-                if withdraw {
-                    "not down after all"
-                } else {
-                    "declared down"
-                },
-                response.epochs,
-            )
+            let done = if withdraw {
+                "not down after all"
+            } else {
+                "declared down"
+            };
+            (frontend, done, response.epochs)
         }
     };
+
     let view = ActionView {
         frontend: frontend.clone(),
         done: done.to_owned(),
@@ -223,6 +224,7 @@ fn confirm_down(global: &GlobalOptions, action: &FrontendAction) -> Result<(), F
         } => (frontend, "delete its sessions once they have fully expired"),
         _ => return Ok(()),
     };
+
     let risk = format!(
         "If `{frontend}` is still running and is only disconnected from the store, an address may be \
          assigned twice. Make sure that the frontend is stopped or cannot reach any client. If it has been \

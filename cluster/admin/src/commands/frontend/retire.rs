@@ -16,25 +16,29 @@ pub(super) async fn retire(
     if !check_retirement(access, name).await? {
         return Ok("was retired already");
     }
+
     let plan = format!(
         "{name} will return its ranges, hand its clients over to its partners, and be removed from the \
          network configuration."
     );
     confirm::plan(&plan, yes)?;
+
     set_draining(access, name, true).await?;
-    let result = remove_when_drained(access, name)
+    remove_when_drained(access, name)
         .await
         .map_err(|failure| Failure {
             message: format!(
                 "{failure}\n{name} is still drained; run this command again or undrain it"
             ),
             ..failure
-        });
-    result.map(|()| "retired")
+        })?;
+    Ok("retired")
 }
 
 async fn remove_when_drained(access: &StoreAccess, name: &str) -> Result<(), Failure> {
     let poller = Poller::start();
+
+    // A frontend counts as down only once it has had time to reach a new leader.
     while let Some(reason) = remove_if_drained(
         access,
         name,

@@ -29,6 +29,7 @@ pub(super) async fn add(
         .call(async |mut store| store.put_hosts(request()).await)
         .await?;
     changes.record(std::slice::from_ref(&host.name), response);
+
     if changes.accepted() > 0 {
         for warning in host_warnings(access, &host).await {
             output::eprint(format_args!("warning: {warning}"));
@@ -85,6 +86,7 @@ async fn finish(
     if changes.refused.is_empty() {
         return Ok(text);
     }
+
     if changes.accepted() > 0 || global.output != Output::Table {
         output::print(text)?;
     }

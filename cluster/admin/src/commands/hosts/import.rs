@@ -26,6 +26,7 @@ pub(super) async fn run(
         file
     };
     let (text, is_guessed) = read.map_err(|why| file_error(Some(file), &why))?;
+
     let options = ImportOptions {
         file: Some(file),
         dry_run,
@@ -34,16 +35,16 @@ pub(super) async fn run(
         sync,
     };
     let mut report = import(access, &text, is_guessed, &options).await?;
+
     for warning in &report.warnings {
         output::eprint(format_args!("{}:{warning}", file.display()));
     }
     if !dry_run {
         report.totals.fetch_waits(access).await;
     }
-    let (text, refused) = (
-        global.render(&report, ImportReport::text)?,
-        report.totals.refused_count,
-    );
+
+    let text = global.render(&report, ImportReport::text)?;
+    let refused = report.totals.refused_count;
     let message = match report.held_removals {
         _ if refused > 0 => output::rejected_rows(refused, PRINTED_MAX),
         Some(held) => held.message,

@@ -67,6 +67,7 @@ impl Serialize for HostRow {
                 .map(|mac| mac.strip_prefix("1/").unwrap_or(mac)),
         );
         let resource = json!(self.0);
+
         let mut map = serializer.serialize_map(None)?;
         for key in titles()
             .into_iter()
@@ -96,6 +97,7 @@ pub(super) async fn list(
     } else {
         filter.limit
     };
+
     let mut waits = waits::all(access, stale).await?;
     waits.retain(|wait| {
         filter.name.as_ref().is_none_or(|name| wait.host == *name)
@@ -106,6 +108,9 @@ pub(super) async fn list(
                     .any(|p| p.overlaps(at))
             })
     });
+
+    // With --waiting, request the hosts that have a wait by name. An empty list of names requests
+    // all hosts.
     let chunks: Vec<Vec<String>> = if filter.waiting {
         let names: BTreeSet<String> = waits.iter().map(|wait| wait.host.clone()).collect();
         Vec::from_iter(names)
@@ -116,7 +121,9 @@ pub(super) async fn list(
         vec![filter.name.as_slice().to_vec()]
     };
     waits.truncate(limit);
-    let (mut hosts, mut filtered) = (Vec::new(), Ok(()));
+
+    let mut hosts = Vec::new();
+    let mut filtered = Ok(());
     for names in chunks {
         let request = v1::ListHostsRequest {
             stale,
@@ -138,16 +145,19 @@ pub(super) async fn list(
         }
     }
     filtered?;
+
     if global.output == Output::Table {
-        // Answers would otherwise separate the hosts before `lookup-` from those after it.
+        // The names of answers start with `lookup-`, so they would otherwise be listed among the other hosts.
         hosts.sort_by_cached_key(|HostRow(host)| {
             host.client.as_ref().map(|client| client.label.clone())
         });
     }
+
     if filter.link.is_some() || filter.mac.is_some() || !filter.source.is_empty() {
         let listed = BTreeSet::from_iter(hosts.iter().flat_map(|HostRow(host)| &host.name));
         waits.retain(|wait| listed.contains(&wait.host));
     }
+
     global.render(
         &ListView {
             hosts,
@@ -221,19 +231,8 @@ fn rows(hosts: &[HostRow]) -> Table {
         "settings",
         "state",
     ]);
-    let pairs = |pairs: &[(&str, Option<String>)]| {
-        let known = pairs
-            .iter()
-            .filter_map(|(key, value)| Some(format!("{key}={}", value.as_ref()?)));
-        Vec::from_iter(known)
-    };
+
     for HostRow(host) in hosts {
-        let cell = |key, text: &Option<String>| {
-            (
-                key,
-                text.as_deref().map(|text| host_cell(key, &text.into())),
-            )
-        };
         let identifiers = match &host.client {
             Some(client) => pairs(&[
                 ("duid", client.mac.is_none().then(|| client.duid.clone())),
@@ -251,10 +250,12 @@ fn rows(hosts: &[HostRow]) -> Table {
                 ("iaid", host.iaid.map(|iaid| iaid.to_string())),
             ]),
         };
+
         let mut reserved = [&host.addresses[..], &host.prefixes].concat();
         if !host.resolved.is_empty() {
             reserved.push(format!("({})", host.resolved.join(" ")));
         }
+
         let mut settings = pairs(&[
             cell("identify_by", &host.identify_by),
             cell("hostname", &host.hostname),
@@ -270,6 +271,7 @@ fn rows(hosts: &[HostRow]) -> Table {
         if !host.options.is_null() {
             settings.push("options".to_owned());
         }
+
         let name = host
             .client
             .as_ref()
@@ -287,7 +289,24 @@ fn rows(hosts: &[HostRow]) -> Table {
     rows
 }
 
-/// The store's hosts as CSV. Hosts of the network file and answers to lookups are left out, since they could not be imported again.
+/// `key=value` for each value that is set.
+fn pairs(values: &[(&str, Option<String>)]) -> Vec<String> {
+    values
+        .iter()
+        .filter_map(|(key, value)| Some(format!("{key}={}", value.as_ref()?)))
+        .collect()
+}
+
+/// A key and its value, written as in a CSV file.
+fn cell(key: &'static str, text: &Option<String>) -> (&'static str, Option<String>) {
+    (
+        key,
+        text.as_deref().map(|text| host_cell(key, &text.into())),
+    )
+}
+
+/// The store's hosts as CSV. Hosts of the network file and answers to lookups are left out, since they could not be
+/// imported again.
 pub(super) async fn export(access: &StoreAccess, stale: bool) -> Result<String, Failure> {
     let notation = notation(access, stale).await?;
     let mut out = csv::Writer::from_writer(Vec::new());
@@ -309,6 +328,7 @@ pub(super) async fn export(access: &StoreAccess, stale: bool) -> Result<String, 
         visit,
     )
     .await?;
+
     written
         .and_then(|()| Ok(out.flush()?))
         .map_err(|error| Failure::other(format!("cannot write CSV: {error}")))?;

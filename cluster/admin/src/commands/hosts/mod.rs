@@ -176,9 +176,9 @@ impl NewHost {
             ("classes", &self.class),
             ("options", self.options.as_slice()),
         ] {
-            texts
-                .iter()
-                .try_for_each(|text| notation.set(&mut host, key, text))?;
+            for text in texts {
+                notation.set(&mut host, key, text)?;
+            }
         }
         Ok(host)
     }

@@ -83,7 +83,10 @@ pub(super) async fn run(
         LeaseAction::Free {
             address,
             i_made_sure,
-        } => free(global, access, *address, *i_made_sure).await,
+        } => {
+            let (address, prefix_length) = *address;
+            free(global, access, address, prefix_length, *i_made_sure).await
+        }
     }
 }
 
@@ -125,7 +128,8 @@ async fn run_reserve(
 async fn free(
     global: &GlobalOptions,
     access: &StoreAccess,
-    (address, prefix_length): (Ipv6Addr, u32),
+    address: Ipv6Addr,
+    prefix_length: u32,
     i_made_sure: bool,
 ) -> Result<String, Failure> {
     if !i_made_sure {
@@ -136,6 +140,7 @@ async fn free(
         );
         confirm::safety_override(&global.store, &effect, &risk)?;
     }
+
     let request = v1::FreeLeaseRequest {
         address: address.octets().to_vec(),
         prefix_length,

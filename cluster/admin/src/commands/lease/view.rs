@@ -36,12 +36,14 @@ struct Record {
 
 impl LeaseRow {
     pub(crate) fn new(info: &v1::LeaseInfo) -> Self {
-        let (lease, now) = (info.lease.clone().unwrap_or_default(), info.cluster_time_ms);
+        let lease = info.lease.clone().unwrap_or_default();
+        let now = info.cluster_time_ms;
         let from_now = |at_ms| finite_time(at_ms).map(|at| difference(at, now));
         let relay_chain = lease
             .relay
             .map(|relay| hex(&relay.relay_chain))
             .filter(|chain| !chain.is_empty());
+
         let record = Record {
             cluster_time_ms: now,
             valid_until_ms: finite_time(lease.valid_until_ms),
@@ -74,10 +76,12 @@ impl LeaseRow {
 /// The fields of earlier releases, followed by the resource.
 impl Serialize for LeaseRow {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let (lease, mut map) = (&self.resource, serializer.serialize_map(None)?);
+        let lease = &self.resource;
+        let mut map = serializer.serialize_map(None)?;
         macro_rules! copy {
             ($from:expr; $($field:ident)+) => { $(map.serialize_entry(stringify!($field), &$from.$field)?;)+ };
         }
+
         map.serialize_entry("lease", &lease.address)?;
         map.serialize_entry("state", &self.state())?;
         copy!(lease; link);
@@ -127,8 +131,6 @@ pub(crate) fn format_details(row: &LeaseRow, wide: bool) -> String {
         resource: lease,
         record,
     } = row;
-    let mut fields = Table::new();
-    fields.load_preset(presets::NOTHING);
     let now = record.cluster_time_ms;
     let secs = |secs: Option<u32>| {
         secs.map_or_else(
@@ -141,6 +143,7 @@ pub(crate) fn format_details(row: &LeaseRow, wide: bool) -> String {
         (None, 0) => "the store or an operator".to_owned(),
         (None, _) => "an earlier frontend session".to_owned(),
     };
+
     let mut rows = vec![
         ("lease", lease.address.clone()),
         (
@@ -169,6 +172,7 @@ pub(crate) fn format_details(row: &LeaseRow, wide: bool) -> String {
         ("pool", origin(lease)),
         ("changed by", changed_by),
     ];
+
     if lease.in_quarantine {
         let left = remaining(record.quarantine_for_ms);
         rows.insert(
@@ -188,6 +192,7 @@ pub(crate) fn format_details(row: &LeaseRow, wide: bool) -> String {
             ),
         );
     }
+
     if let Some(peer) = lease.peer_address {
         rows.push(("peer-address", peer.to_string()));
     }
@@ -212,6 +217,7 @@ pub(crate) fn format_details(row: &LeaseRow, wide: bool) -> String {
             .into_iter()
             .filter_map(|(label, value)| Some((label, value.clone()?))),
     );
+
     if wide {
         rows.extend([
             (
@@ -226,6 +232,9 @@ pub(crate) fn format_details(row: &LeaseRow, wide: bool) -> String {
             ("version", record.version.to_string()),
         ]);
     }
+
+    let mut fields = Table::new();
+    fields.load_preset(presets::NOTHING);
     for (label, value) in rows {
         fields.add_row([label.to_owned(), value]);
     }

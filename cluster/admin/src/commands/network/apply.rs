@@ -58,6 +58,7 @@ pub(super) async fn apply(
         note,
     )
     .await?;
+
     if !options.dry_run {
         for change in view::changes(&plan.change) {
             output::eprint(change);
@@ -69,6 +70,7 @@ pub(super) async fn apply(
     for warning in &plan.file_warnings {
         output::eprint(warning);
     }
+
     let refuse_lease_loss = options.lease_loss.is_refused(&global.store)?;
     let is_refused = refuse_lease_loss && plan.change.takes_leases;
     if options.dry_run {
@@ -76,6 +78,7 @@ pub(super) async fn apply(
         if !is_refused {
             return Ok(text);
         }
+
         // Only the flag makes a preview fail.
         if !options.lease_loss.refuse_lease_loss {
             output::eprint(
@@ -85,11 +88,15 @@ pub(super) async fn apply(
         }
         output::print(text)?;
     }
+
     if is_refused {
         let message = "refused: clients would lose their leases. Nothing was changed; use --allow-lease-loss if \
                        this is intended";
         return Err(Failure::new(ExitKind::Refused, message));
     }
+
+    // The operator confirms changes to one version, so the store must refuse them if another is
+    // applied during the prompt.
     let mut confirmed_version = None;
     if plan.is_disruptive
         && !options.yes
@@ -103,6 +110,7 @@ pub(super) async fn apply(
         confirm::require_yes(&question, terminal)?;
         confirmed_version = Some(plan.based_on);
     }
+
     let applied = plan
         .apply(access, confirmed_version, refuse_lease_loss)
         .await?;

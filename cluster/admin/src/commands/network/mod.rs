@@ -178,56 +178,85 @@ pub(super) async fn run(
             exit_code,
             details,
         } => {
-            // Files first, as above.
-            let sides = [DiffSource::read(from)?, DiffSource::read(to)?];
-            let are_files = sides
-                .each_ref()
-                .map(|side| matches!(side, DiffSource::File(_)));
-            let (mut old, mut new) = (
-                sides[0].network(access, stale).await?,
-                sides[1].network(access, stale).await?,
-            );
-            match &sides {
-                [_, DiffSource::File(file)] => new = file.to_wire_after(Some(&old)),
-                [DiffSource::File(file), _] => old = file.to_wire_after(Some(&new)),
-                _ => {}
-            }
-            let notes = match are_files {
-                [true, false] => keep_joined(access, &mut old, Some(&new), stale).await?,
-                [false, true] => keep_joined(access, &mut new, Some(&old), stale).await?,
-                _ => Vec::new(),
-            };
-            for note in notes.iter() {
-                output::eprint(note);
-            }
-            let (before, after) = (
-                resolve_against(&new, old.clone()),
-                resolve_against(&old, new),
-            );
-            let diff = compare(&require_valid(before)?, &require_valid(after)?);
-            if are_files == [true, false] && to == "current" && !diff.is_empty() {
-                output::eprint(
-                    "note: the file is the old side; to see what it would change, use `diff current FILE`",
-                );
-            }
-            let lines: Vec<String> = diff
-                .iter()
-                .map(|difference| difference.text.clone())
-                .collect();
-            let table = view::differences(&lines, usize::MAX);
-            let text = if *details {
-                global.render(&diff, |_| table)
-            } else {
-                global.render(&lines, |_| table)
-            }?;
-            if *exit_code && !diff.is_empty() {
-                output::print(text)?;
-                return Err(Failure::new(
-                    ExitKind::NeedsAttention,
-                    "the configurations differ",
-                ));
-            }
-            Ok(text)
+            diff(
+                global,
+                access,
+                from,
+                to,
+                DiffOptions {
+                    exit_code: *exit_code,
+                    details: *details,
+                },
+            )
+            .await
         }
     }
+}
+
+/// The flags of `network diff`.
+struct DiffOptions {
+    exit_code: bool,
+    details: bool,
+}
+
+async fn diff(
+    global: &GlobalOptions,
+    access: &StoreAccess,
+    from: &str,
+    to: &str,
+    options: DiffOptions,
+) -> Result<String, Failure> {
+    let stale = global.stale;
+
+    // Read files before any call, so that their errors are reported even if no store node can be reached.
+    let sides = [DiffSource::read(from)?, DiffSource::read(to)?];
+    let are_files = sides
+        .each_ref()
+        .map(|side| matches!(side, DiffSource::File(_)));
+    let mut old = sides[0].network(access, stale).await?;
+    let mut new = sides[1].network(access, stale).await?;
+
+    // Complete a file as `apply` would if the other side were the active version.
+    match &sides {
+        [_, DiffSource::File(file)] => new = file.to_wire_after(Some(&old)),
+        [DiffSource::File(file), _] => old = file.to_wire_after(Some(&new)),
+        _ => {}
+    }
+    let notes = match are_files {
+        [true, false] => keep_joined(access, &mut old, Some(&new), stale).await?,
+        [false, true] => keep_joined(access, &mut new, Some(&old), stale).await?,
+        _ => Vec::new(),
+    };
+    for note in &notes {
+        output::eprint(note);
+    }
+
+    let before = resolve_against(&new, old.clone());
+    let after = resolve_against(&old, new);
+    let diff = compare(&require_valid(before)?, &require_valid(after)?);
+    if are_files == [true, false] && to == "current" && !diff.is_empty() {
+        output::eprint(
+            "note: the file is the old side; to see what it would change, use `diff current FILE`",
+        );
+    }
+
+    let lines: Vec<String> = diff
+        .iter()
+        .map(|difference| difference.text.clone())
+        .collect();
+    let table = view::differences(&lines, usize::MAX);
+    let text = if options.details {
+        global.render(&diff, |_| table)?
+    } else {
+        global.render(&lines, |_| table)?
+    };
+
+    if options.exit_code && !diff.is_empty() {
+        output::print(text)?;
+        return Err(Failure::new(
+            ExitKind::NeedsAttention,
+            "the configurations differ",
+        ));
+    }
+    Ok(text)
 }

@@ -34,21 +34,27 @@ pub(super) async fn show(
         .iter()
         .map(|file| json!({ "name": file.name, "text": file.text }))
         .collect();
-    let titled =
-        |file: &v1::SourceFile| format!("# ==> {} <==\n{}", sanitize(&file.name), file.text);
-    global.render(
-        &json!({ "version": source.version, "files": files }),
-        |_| match &source.files[..] {
-            [only] => only.text.clone(),
-            files => {
-output::eprint("warning: this output joins several files, so it cannot be applied; save them with --dir DIR");
-files.iter().map(titled).collect::<Vec<_>>().join("\n")
-}
-        },
-    )
+    let view = json!({ "version": source.version, "files": files });
+    global.render(&view, |_| joined_text(&source.files))
 }
 
-/// Returns the paths, the main file's first. Someone else chose the names, so nothing is replaced or written elsewhere.
+/// The text of the only file, or else of all files, each under its name and after a warning.
+fn joined_text(files: &[v1::SourceFile]) -> String {
+    if let [only] = files {
+        return only.text.clone();
+    }
+
+    output::eprint(
+        "warning: this output joins several files, so it cannot be applied; save them with --dir DIR",
+    );
+    let titled = files
+        .iter()
+        .map(|file| format!("# ==> {} <==\n{}", sanitize(&file.name), file.text));
+    titled.collect::<Vec<_>>().join("\n")
+}
+
+/// Saves the files and returns their paths, the main file's first. The names come from whoever applied the version, so
+/// no file is replaced or written outside `dir`.
 fn save(files: &[v1::SourceFile], dir: &Path) -> Result<Vec<String>, Failure> {
     if let Some(file) = files.iter().find(|file| !is_inside(&file.name)) {
         return Err(Failure::other(format!(
@@ -94,7 +100,8 @@ fn create(path: &Path, text: &str) -> io::Result<()> {
     std::fs::File::create_new(path)?.write_all(text.as_bytes())
 }
 
-/// An `include` with an absolute path, or of an empty directory, does not lead to the copies.
+/// Warns if the saved files do not load as they did originally. An `include` with an absolute path, or of an empty
+/// directory, does not lead to the copies.
 fn warn_if_different(files: &[v1::SourceFile], paths: &[String]) {
     let Some(main) = paths.first() else { return };
     let is_same = NetworkConfig::check(main.as_ref()).is_ok_and(|checked| {

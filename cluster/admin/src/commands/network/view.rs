@@ -45,6 +45,7 @@ pub(super) fn applied(view: &AppliedView) -> String {
             "The configuration is valid and would become version {version}. Nothing was changed (--dry-run)."
         ),
     };
+
     let mut lines = vec![result];
     if view.dry_run {
         lines.extend(changes(view));
