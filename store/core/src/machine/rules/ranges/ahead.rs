@@ -14,22 +14,30 @@ const AHEAD_BY: u64 = 1 << 26;
 /// Chooses the range index from which each pool grants ahead. Without a `seed` the network may have changed, and
 /// no pool does.
 pub(crate) fn prepare_ahead(pools: &mut PoolTable, seed: Option<NonZeroU64>) {
-    let start = |state: &PoolState| {
-        let used = state.next_fresh_index.max(state.ahead_next);
-        // Leave the upper half of the unused ranges for the next restore.
-        let room = (state.last_offered_index().saturating_sub(used) / 2).checked_sub(AHEAD_BY)?;
-        let offset = seed?.get().checked_rem(room)?;
-        let is_exclusive =
-            state.retired.is_none() && !pools.values().any(|other| pools_overlap(state, other));
-        is_exclusive.then_some(used + AHEAD_BY + offset)
-    };
-    let all: Vec<(PoolId, u64)> = pools
+    let starts: Vec<(PoolId, u64)> = pools
         .iter()
-        .map(|(id, state)| (*id, start(state).unwrap_or(0)))
+        .map(|(id, state)| (*id, first_index_ahead(pools, state, seed).unwrap_or(0)))
         .collect();
-    for (id, next) in all {
+    for (id, next) in starts {
         pools.set_ahead(id, next);
     }
+}
+
+/// The first range index that a pool grants ahead, or `None` if it cannot grant ahead.
+fn first_index_ahead(
+    pools: &PoolTable,
+    state: &PoolState,
+    seed: Option<NonZeroU64>,
+) -> Option<u64> {
+    let used = state.next_fresh_index.max(state.ahead_next);
+
+    // Leave the upper half of the unused ranges for the next restore.
+    let room = (state.last_offered_index().saturating_sub(used) / 2).checked_sub(AHEAD_BY)?;
+    let offset = seed?.get().checked_rem(room)?;
+
+    let is_exclusive =
+        state.retired.is_none() && !pools.values().any(|other| pools_overlap(state, other));
+    is_exclusive.then_some(used + AHEAD_BY + offset)
 }
 
 pub(super) fn pick_ahead(
@@ -45,9 +53,10 @@ pub(super) fn pick_ahead(
         if index == 0 || index > state.last_offered_index() {
             break;
         }
+
         allocator.pools.set_ahead(pool, index + 1);
         if !allocator.is_range_held(pool, index, budget) {
-            return RangeSearch::Found(index, !allocator.has_records(pool, index));
+            return allocator.found_new(pool, index);
         }
     }
     RangeSearch::NotFound

@@ -9,7 +9,14 @@ use crate::machine::tables::{Cluster, PoolState, PoolTable, RangeTable, RangeUse
 use leasehold_model::pool::Geometry;
 use leasehold_proto::types::{Epoch, FrontendId, RangeId};
 
-/// How many ranges of a frontend are closed: the total, and the largest number of any one session.
+/// How many ranges the crashes of one frontend have closed.
+#[derive(Default)]
+pub(super) struct ClosedRanges {
+    pub(super) total: u64,
+    /// The largest number of any one session.
+    pub(super) largest_crash: u64,
+}
+
 pub(super) fn closed_by(
     cluster: &Cluster,
     sessions: &SessionTable,
@@ -17,14 +24,23 @@ pub(super) fn closed_by(
     ranges: &RangeTable,
     pool: &PoolState,
     frontend: &FrontendId,
-) -> (u64, u64) {
-    let is_own = |epoch: &Epoch| sessions.get(epoch).is_some_and(|s| s.frontend == *frontend);
-    let counts = closed_in(cluster, pools, ranges, pool)
-        .filter(|(epoch, _)| is_own(epoch))
-        .map(|(_, count)| count);
-    counts.fold((0, 0), |(all, most), count| {
-        (all.saturating_add(count), most.max(count))
-    })
+) -> ClosedRanges {
+    let mut closed = ClosedRanges::default();
+    for (epoch, count) in closed_in(cluster, pools, ranges, pool) {
+        if sessions
+            .get(&epoch)
+            .is_some_and(|s| s.frontend == *frontend)
+        {
+            closed.total = closed.total.saturating_add(count);
+            closed.largest_crash = closed.largest_crash.max(count);
+        }
+    }
+    closed
+}
+
+/// In the first format, only a pool's own ranges count, even those past a truncated end.
+fn counts_by_address(cluster: &Cluster) -> bool {
+    cluster.format >= FORMAT_LEASES_FOLLOW
 }
 
 /// The number of closed ranges per owner among a pool's offered addresses, in units of this pool's ranges.
@@ -35,12 +51,8 @@ pub(super) fn closed_in<'m>(
     ranges: &'m RangeTable,
     pool: &'m PoolState,
 ) -> impl Iterator<Item = (Epoch, u64)> + 'm {
-    let is_exact = cluster.format >= FORMAT_LEASES_FOLLOW;
-    let former = if is_exact {
-        Some(pools.former_pools(pool))
-    } else {
-        None
-    };
+    let by_address = counts_by_address(cluster);
+    let former = by_address.then(|| pools.former_pools(pool));
     let sources = std::iter::once(pool).chain(former.into_iter().flatten());
     let all = sources.flat_map(|source| {
         ranges
@@ -49,17 +61,15 @@ pub(super) fn closed_in<'m>(
             .iter()
             .map(move |(epoch, count)| (source, *epoch, *count))
     });
-    let convert = move |(source, epoch, count)| {
-        (
-            epoch,
-            if is_exact {
-                closed_among(ranges, pool, source, epoch, count)
-            } else {
-                count
-            },
-        )
-    };
-    all.map(convert).filter(|(_, count)| *count > 0)
+
+    all.map(move |(source, epoch, count)| {
+        if by_address {
+            (epoch, closed_among(ranges, pool, source, epoch, count))
+        } else {
+            (epoch, count)
+        }
+    })
+    .filter(|(_, count)| *count > 0)
 }
 
 /// Converts a session's `count` closed ranges in `source` into units of `pool`'s ranges, counting only addresses
@@ -71,53 +81,53 @@ fn closed_among(
     epoch: Epoch,
     count: u64,
 ) -> u64 {
-    let (target_geometry, source_geometry) = (&pool.pool.geometry, &source.pool.geometry);
     let Some((from, to)) = slots_within(source, pool) else {
         return 0;
     };
-    let closed = match (
-        source_geometry.range_index_of(from),
-        source_geometry.range_index_of(to),
-    ) {
-        (0, last) if last == source_geometry.last_range_index() => count,
-        (first, last) => {
-            let is_closed = |range: &RangeId| {
-                ranges
-                    .get(range)
-                    .is_some_and(|state| matches!(state.used, RangeUse::Closed(_)))
-            };
-            let owned = ranges.owned_from(
-                epoch,
-                Some(RangeId {
-                    pool: source.pool.id,
-                    index: first,
-                }),
-            );
-            let within = owned.take_while(|range| range.index <= last);
-            within.filter(|range| is_closed(range)).count() as u64
-        }
+
+    let geometry = &source.pool.geometry;
+    let first = geometry.range_index_of(from);
+    let last = geometry.range_index_of(to);
+    let closed = if first == 0 && last == geometry.last_range_index() {
+        count
+    } else {
+        let start = RangeId {
+            pool: source.pool.id,
+            index: first,
+        };
+        ranges
+            .owned_from(epoch, Some(start))
+            .take_while(|range| range.index <= last)
+            .filter(|range| is_closed(ranges, *range))
+            .count() as u64
     };
-    let bits =
-        |source: &Geometry| 128 + u32::from(source.range_bits()) - u32::from(source.length_bits());
-    let converted = match bits(source_geometry).checked_sub(bits(target_geometry)) {
+
+    let source_bits = address_bits_per_range(geometry);
+    let target_bits = address_bits_per_range(&pool.pool.geometry);
+    let converted = match source_bits.checked_sub(target_bits) {
         Some(larger) => u128::from(closed) << larger.min(64),
-        None => u128::from(closed)
-            .div_ceil(1 << (bits(target_geometry) - bits(source_geometry)).min(127)),
+        None => u128::from(closed).div_ceil(1 << (target_bits - source_bits).min(127)),
     };
     u64::try_from(converted)
         .unwrap_or(u64::MAX)
         .min(pool.last_offered_index().saturating_add(1))
 }
 
+fn is_closed(ranges: &RangeTable, range: RangeId) -> bool {
+    ranges
+        .get(&range)
+        .is_some_and(|state| matches!(state.used, RangeUse::Closed(_)))
+}
+
+/// The binary logarithm of the number of addresses in one range.
+fn address_bits_per_range(geometry: &Geometry) -> u32 {
+    128 + u32::from(geometry.range_bits()) - u32::from(geometry.length_bits())
+}
+
 /// The first and last slot of `source` whose addresses `pool` offers, if any.
 pub(crate) fn slots_within(source: &PoolState, pool: &PoolState) -> Option<(u64, u64)> {
-    let (target_geometry, source_geometry) = (&pool.pool.geometry, &source.pool.geometry);
-    let (first, last) = (
-        target_geometry.first_bits(),
-        target_geometry
-            .prefix_at(pool.offered_last_slot)
-            .last_bits(),
-    );
-    (source_geometry.first_bits() <= last && first <= source_geometry.last_bits())
+    let (first, last) = pool.offered_span();
+    let geometry = &source.pool.geometry;
+    (geometry.first_bits() <= last && first <= geometry.last_bits())
         .then(|| slots_between(source, first, last))
 }

@@ -18,27 +18,31 @@ pub(crate) fn record_former_grants(
 ) {
     let Some(state) = pools.get(&id) else { return };
     let geometry = &state.pool.geometry;
-    let drawn = RangeId {
+
+    // Ranges above the ascending ones were granted individually, for example at random positions.
+    let from = RangeId {
         pool: id,
         index: state.next_fresh_index,
-    }..=RangeId {
+    };
+    let to = RangeId {
         pool: id,
         index: u64::MAX,
     };
     let drawn: Vec<_> = ranges
-        .range(drawn)
+        .range(from..=to)
         .filter_map(|(range, _)| geometry.slots_of(range.index))
         .collect();
+
+    // The ranges that were granted in ascending order form one span.
     let last_index = state
         .next_fresh_index
         .max(state.unclean_below)
         .checked_sub(1);
-    let ascending = last_index.and_then(|s| geometry.slots_of(s.min(geometry.last_range_index())));
-    for (first, last) in ascending
-        .map(|(_, last)| (0, last))
-        .into_iter()
-        .chain(drawn)
-    {
+    let ascending = last_index
+        .and_then(|index| geometry.slots_of(index.min(geometry.last_range_index())))
+        .map(|(_, last)| (0, last));
+
+    for (first, last) in ascending.into_iter().chain(drawn) {
         if from_slot <= last {
             let first = geometry.prefix_at(first.max(from_slot)).bits();
             ranges
@@ -51,14 +55,13 @@ pub(crate) fn record_former_grants(
 /// Records the grants of retired and truncated pools again. This has an effect only for a pool that was truncated
 /// and partly regrown, but every release does it on each configuration change, so all replicas must.
 pub(crate) fn refresh_former_grants(pools: &PoolTable, ranges: &mut RangeTable) {
-    let removed = |state: &PoolState| match (state.retired, state.truncated) {
-        (Some(_), _) => Some((state.pool.id, 0)),
-        (None, Some(_)) => Some((state.pool.id, state.offered_last_slot.saturating_add(1))),
-        (None, None) => None,
-    };
-    let removed: Vec<(PoolId, u64)> = pools.values().filter_map(removed).collect();
-    for (id, from_slot) in removed {
-        record_former_grants(pools, ranges, id, from_slot);
+    for state in pools.values() {
+        if state.retired.is_some() {
+            record_former_grants(pools, ranges, state.pool.id, 0);
+        } else if state.truncated.is_some() {
+            let from_slot = state.offered_last_slot.saturating_add(1);
+            record_former_grants(pools, ranges, state.pool.id, from_slot);
+        }
     }
 }
 

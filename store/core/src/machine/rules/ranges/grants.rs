@@ -10,7 +10,7 @@
 use super::closed::{closed_by, closed_in};
 use super::on_hold::{grant_during_wait, held_until};
 use super::ownership::{emit_range, grant_range, release_ranges_of};
-use super::random::{self, has_random_ranges};
+use super::random::has_random_ranges;
 use super::selection::{GRANT_MAX, RangeAllocator, RangeSearch, has_grantable_ranges};
 use crate::machine::format::{FORMAT_JOURNAL, FORMAT_RANGES_CHOSEN, FORMAT_RECOVERY};
 use crate::machine::outcome::{Applied, Audience};
@@ -40,23 +40,16 @@ pub(crate) fn grant_requested(
     out: &mut Applied,
 ) {
     // R6: a session that cannot be extended gets no more ranges.
-    if requests.is_empty()
-        || !allocator.sessions.get(&epoch).is_some_and(|session| {
-            may_extend(
-                allocator.cluster,
-                allocator.sessions,
-                allocator.pools,
-                session,
-            )
-        })
-    {
+    if requests.is_empty() || !may_be_extended(allocator, epoch) {
         return;
     }
-    let mut budget = SCAN_MAX;
+
     // R6: the limit on reserves counts closed ranges, so they wait until a crashed session's are all closed.
     let is_closing = allocator.sessions.iter().any(|(other, session)| {
         session.is_terminated() && !session.closed && allocator.ranges.of_owner(*other).open > 0
     });
+
+    let mut budget = SCAN_MAX;
     for request in requests {
         if request.is_spare && is_closing {
             continue;
@@ -64,6 +57,17 @@ pub(crate) fn grant_requested(
         release_if_needed(allocator, request.pool, out);
         grant(allocator, epoch, *request, &mut budget, out);
     }
+}
+
+fn may_be_extended(allocator: &RangeAllocator<'_>, epoch: Epoch) -> bool {
+    allocator.sessions.get(&epoch).is_some_and(|session| {
+        may_extend(
+            allocator.cluster,
+            allocator.sessions,
+            allocator.pools,
+            session,
+        )
+    })
 }
 
 /// Frees a pool's ranges that were left to later entries, if it would otherwise seem exhausted.
@@ -75,11 +79,13 @@ fn release_if_needed(allocator: &mut RangeAllocator<'_>, pool: PoolId, out: &mut
     {
         return;
     }
+
     for (epoch, session) in allocator.sessions.iter() {
         release_ranges_of(
             allocator.pools,
             allocator.ranges,
-            (*epoch, session),
+            *epoch,
+            session,
             Some(pool),
             usize::MAX,
             out,
@@ -99,20 +105,23 @@ fn grant(
         return;
     };
     let frontend = session.frontend.clone();
-    let is_new_format = allocator.cluster.format >= FORMAT_RANGES_CHOSEN;
-    let is_spare = request.is_spare && is_new_format;
     let Some(pool) = allocator.pools.get(&request.pool) else {
         return;
     };
+
     let refused = pool.retired.is_some()
         || allocator.cluster.draining.contains(&frontend)
         || allocator.cluster.data_loss.holds_pool(&pool.pool);
     if refused || !is_partner(allocator.sessions, pool, &frontend) || request.ranges == 0 {
         return;
     }
+
+    let is_spare = is_for_reserve(allocator.cluster, request);
+
+    // R11: during the wait after a restore, ranges that look free may contain unknown leases.
     if held_until(allocator.cluster, pool).is_some() {
         // The few proven ranges are shared according to demand, so there is no reserve.
-        let is_scarce = allocator.cluster.format >= FORMAT_RECOVERY && pool.ahead_next == 0;
+        let is_scarce = has_only_proven_ranges(allocator.cluster, pool);
         if is_scarce && (is_spare || is_kept_for_another(allocator, pool, epoch)) {
             return;
         }
@@ -121,6 +130,7 @@ fn grant(
         }
         return;
     }
+
     if is_kept_for_another(allocator, pool, epoch) {
         // The pool has no range now, so there is nothing to keep for the other session.
         if !is_spare && !has_grantable_ranges(allocator.ranges, pool) {
@@ -128,56 +138,41 @@ fn grant(
         }
         return;
     }
-    // The store must check this too: frontends do not see closed ranges of former pools.
+
+    // R6: a crash loop must not close the whole pool through its reserves. The store must check
+    // this too, because frontends do not see closed ranges of former pools.
     if is_spare {
-        let closed = closed_in(allocator.cluster, allocator.pools, allocator.ranges, pool);
-        if limits_grants(
-            allocator.cluster,
-            pool,
-            closed.fold(0, |all, (_, count)| count.saturating_add(all)),
-        ) {
+        let closed = closed_in(allocator.cluster, allocator.pools, allocator.ranges, pool)
+            .fold(0, |all, (_, count)| count.saturating_add(all));
+        if limits_grants(allocator.cluster, pool, closed) {
             return;
         }
     }
+
     let remaining_share = remaining_share(allocator, request.pool, epoch, &frontend);
-    if is_new_format && let Some(index) = request.index {
-        let requested = RangeId {
-            pool: request.pool,
-            index,
-        };
+    if let Some(requested) = requested_range(allocator.cluster, request) {
         if remaining_share > 0
             && !has_random_ranges(allocator.cluster, pool)
             && let Some(is_untouched) = allocator.pick_specific(requested, budget)
         {
-            grant_range(
-                allocator.pools,
-                allocator.ranges,
-                requested,
-                epoch,
-                &frontend,
-                is_untouched,
-                out,
-            );
+            grant_range(allocator, requested, epoch, &frontend, is_untouched, out);
         }
         return;
     }
+
     let limit = u64::from(request.ranges.min(GRANT_MAX)).min(remaining_share);
     let mut granted = 0;
     while granted < limit {
         match allocator.pick_range(request.pool, budget) {
-            RangeSearch::Found(index, fresh) => {
-                grant_range(
-                    allocator.pools,
-                    allocator.ranges,
-                    RangeId {
-                        pool: request.pool,
-                        index,
-                    },
-                    epoch,
-                    &frontend,
-                    fresh,
-                    out,
-                );
+            RangeSearch::Found {
+                index,
+                is_untouched,
+            } => {
+                let range = RangeId {
+                    pool: request.pool,
+                    index,
+                };
+                grant_range(allocator, range, epoch, &frontend, is_untouched, out);
                 granted += 1;
             }
             RangeSearch::NotFound if granted == 0 && !is_spare => {
@@ -186,22 +181,53 @@ fn grant(
             RangeSearch::NotFound | RangeSearch::OutOfBudget => break,
         }
     }
-    if granted > 0
-        && let Some(pool) = allocator
-            .pools
-            .get(&request.pool)
-            .filter(|pool| pool.return_requested_for == epoch)
-    {
-        // The partner returned ranges and may have more, so reset the backoff.
-        let requested_at = if is_new_format {
-            ClusterTime::ZERO
-        } else {
-            pool.return_requested_at
-        };
-        allocator
-            .pools
-            .clear_return_request(request.pool, requested_at);
+
+    if granted > 0 {
+        finish_return_request(allocator, request.pool, epoch);
     }
+}
+
+/// Whether a session wants the ranges only as a reserve.
+fn is_for_reserve(cluster: &Cluster, request: RangeRequest) -> bool {
+    request.is_spare && cluster.format >= FORMAT_RANGES_CHOSEN
+}
+
+/// The specific range that a session wants, if any.
+fn requested_range(cluster: &Cluster, request: RangeRequest) -> Option<RangeId> {
+    let index = request.index?;
+    (cluster.format >= FORMAT_RANGES_CHOSEN).then_some(RangeId {
+        pool: request.pool,
+        index,
+    })
+}
+
+/// Whether a waiting pool can grant only the ranges that a handover has proved free.
+fn has_only_proven_ranges(cluster: &Cluster, pool: &PoolState) -> bool {
+    cluster.format >= FORMAT_RECOVERY && pool.ahead_next == 0
+}
+
+/// Whether a partner is asked to return as many ranges as are needed, as often as they are needed.
+/// In the first format, it is asked at most to even out the difference, once per backoff.
+fn returns_follow_demand(cluster: &Cluster) -> bool {
+    cluster.format >= FORMAT_RANGES_CHOSEN
+}
+
+/// Ends the return request that was made for a session, which has now been granted ranges.
+fn finish_return_request(allocator: &mut RangeAllocator<'_>, id: PoolId, epoch: Epoch) {
+    let Some(pool) = allocator.pools.get(&id) else {
+        return;
+    };
+    if pool.return_requested_for != epoch {
+        return;
+    }
+
+    // The partner returned ranges and may have more, so reset the backoff.
+    let requested_at = if returns_follow_demand(allocator.cluster) {
+        ClusterTime::ZERO
+    } else {
+        pool.return_requested_at
+    };
+    allocator.pools.clear_return_request(id, requested_at);
 }
 
 /// Grants a fresh range for new clients to the owner of one that no longer allows adoption (R7). The owner stops
@@ -225,43 +251,41 @@ pub(crate) fn replace_range(allocator: &mut RangeAllocator<'_>, range: RangeId, 
     let Some(session) = allocator.sessions.get(&owner) else {
         return;
     };
-    let (frontend, half) = (session.frontend.clone(), pool.last_offered_index() / 2);
+
+    let frontend = session.frontend.clone();
+    let half = pool.last_offered_index() / 2;
     let has_plenty =
         pool.pool.is_large() && pool.retired.is_none() && pool.next_fresh_index <= half;
-    let is_serving = || {
-        is_partner(allocator.sessions, pool, &frontend)
-            && !allocator.cluster.draining.contains(&frontend)
-            && may_extend(
-                allocator.cluster,
-                allocator.sessions,
-                allocator.pools,
-                session,
-            )
-    };
-    if !has_plenty || held_until(allocator.cluster, pool).is_some() || !is_serving() {
+    if !has_plenty || held_until(allocator.cluster, pool).is_some() {
         return;
     }
+
+    let is_serving = is_partner(allocator.sessions, pool, &frontend)
+        && !allocator.cluster.draining.contains(&frontend)
+        && may_be_extended(allocator, owner);
+    if !is_serving {
+        return;
+    }
+
     let mut budget = SCAN_MAX;
     let search = if has_random_ranges(allocator.cluster, pool) {
-        random::draw(allocator, pool, &mut budget)
+        allocator.pick_random(pool, &mut budget)
     } else {
         allocator.pick_fresh(range.pool, half, &mut budget)
     };
-    let RangeSearch::Found(index, fresh) = search else {
+    let RangeSearch::Found {
+        index,
+        is_untouched,
+    } = search
+    else {
         return;
     };
-    grant_range(
-        allocator.pools,
-        allocator.ranges,
-        RangeId {
-            pool: range.pool,
-            index,
-        },
-        owner,
-        &frontend,
-        fresh,
-        out,
-    );
+    let replacement = RangeId {
+        pool: range.pool,
+        index,
+    };
+    grant_range(allocator, replacement, owner, &frontend, is_untouched, out);
+
     allocator.ranges.set(
         range,
         RangeState {
@@ -269,21 +293,18 @@ pub(crate) fn replace_range(allocator: &mut RangeAllocator<'_>, range: RangeId, 
             ..state
         },
     );
-    let frontend = Some(frontend);
-    emit_range(
-        allocator.pools,
-        RangeRecord {
-            range,
-            owner,
-            frontend,
-            closed: false,
-            fresh: false,
-            replaced: true,
-        },
-        out,
-    );
+    let record = RangeRecord {
+        range,
+        owner,
+        frontend: Some(frontend),
+        closed: false,
+        fresh: false,
+        replaced: true,
+    };
+    emit_range(allocator.pools, record, out);
 }
 
+/// Whether a frontend is a partner in a pool's relationship, and has not been removed from it.
 fn is_partner(sessions: &SessionTable, pool: &PoolState, frontend: &FrontendId) -> bool {
     sessions
         .relationships
@@ -291,7 +312,8 @@ fn is_partner(sessions: &SessionTable, pool: &PoolState, frontend: &FrontendId) 
         .is_some_and(|m| m.frontends.get(frontend) == Some(&None))
 }
 
-/// R6: whether this many closed ranges limit further grants. The working set that a power cut closes does not.
+/// R6: whether this many closed ranges limit further grants. A few do not, such as the working set
+/// that a power cut closes.
 fn limits_grants(cluster: &Cluster, pool: &PoolState, closed: u64) -> bool {
     if cluster.format >= FORMAT_JOURNAL {
         pool.pool.geometry.is_largely_closed(closed)
@@ -315,7 +337,8 @@ fn remaining_share(
     let Some(state) = allocator.pools.get(&pool) else {
         return 0;
     };
-    let (closed, largest_crash) = closed_by(
+
+    let closed = closed_by(
         allocator.cluster,
         allocator.sessions,
         allocator.pools,
@@ -323,30 +346,28 @@ fn remaining_share(
         state,
         frontend,
     );
-    if !limits_grants(allocator.cluster, state, closed)
+    if !limits_grants(allocator.cluster, state, closed.total)
         || partner_of(allocator.cluster, state, frontend).is_none()
     {
         return u64::MAX;
     }
-    let half = state.last_offered_index().div_ceil(2);
-    let rest = state
-        .last_offered_index()
-        .saturating_add(1)
-        .saturating_sub(largest_crash);
-    let is_new_format = allocator.cluster.format >= FORMAT_RANGES_CHOSEN;
-    let limit = if is_new_format {
-        half.max(largest_crash.saturating_add(rest / 4))
-    } else {
-        half
-    };
-    let left = limit.saturating_sub(closed);
-    left.saturating_sub(count_open_ranges(
-        allocator.pools,
-        allocator.ranges,
-        pool,
-        epoch,
-        left,
-    ))
+
+    let limit = share_limit(allocator.cluster, state, closed.largest_crash);
+    let left = limit.saturating_sub(closed.total);
+    let open = count_open_ranges(allocator.pools, allocator.ranges, pool, epoch, left);
+    left.saturating_sub(open)
+}
+
+/// How many ranges a crash-looping frontend may have, open and closed ones together.
+fn share_limit(cluster: &Cluster, pool: &PoolState, largest_crash: u64) -> u64 {
+    let half = pool.last_offered_index().div_ceil(2);
+    if cluster.format < FORMAT_RANGES_CHOSEN {
+        return half;
+    }
+
+    let all = pool.last_offered_index().saturating_add(1);
+    let rest = all.saturating_sub(largest_crash);
+    half.max(largest_crash.saturating_add(rest / 4))
 }
 
 /// Counts a session's open ranges, stopping at `up_to`.
@@ -386,16 +407,13 @@ fn partner_of<'a>(
 /// Whether returned ranges are being kept for another session that requested them first. Stops a session from
 /// regaining what it just returned.
 fn is_kept_for_another(allocator: &RangeAllocator<'_>, pool: &PoolState, epoch: Epoch) -> bool {
+    let elapsed = allocator
+        .cluster
+        .time
+        .saturating_since(pool.return_requested_at);
     pool.return_requested_for != epoch
-        && allocator
-            .cluster
-            .time
-            .saturating_since(pool.return_requested_at)
-            < RETURN_BACKOFF
-        && allocator
-            .sessions
-            .get(&pool.return_requested_for)
-            .is_some_and(|s| may_extend(allocator.cluster, allocator.sessions, allocator.pools, s))
+        && elapsed < RETURN_BACKOFF
+        && may_be_extended(allocator, pool.return_requested_for)
 }
 
 /// Called when no range is left. Asks the partner to return ranges, or reports the pool as exhausted.
@@ -406,42 +424,29 @@ fn request_return(
     request: RangeRequest,
     out: &mut Applied,
 ) {
-    // A pool on hold is not full, and may open at any moment.
-    let is_held = allocator
-        .pools
-        .get(&request.pool)
-        .and_then(|p| held_until(allocator.cluster, p))
-        .is_some();
-    let report_exhausted = |out: &mut Applied| {
-        if !is_held {
-            out.emit(
-                Audience::Session(epoch),
-                StoreEvent::PoolExhausted {
-                    pool: request.pool,
-                    exhausted: true,
-                },
-            );
-        }
-    };
     let Some((partner, partner_ranges)) = partner_with_ranges(allocator, request.pool, frontend)
     else {
-        return report_exhausted(out);
+        return report_exhausted(allocator, epoch, request.pool, out);
     };
     let Some(pool) = allocator.pools.get(&request.pool) else {
         return;
     };
-    let is_new_format = allocator.cluster.format >= FORMAT_RANGES_CHOSEN;
+
     let elapsed = allocator
         .cluster
         .time
         .saturating_since(pool.return_requested_at);
     let was_requested = pool.return_requested_at != ClusterTime::ZERO;
     if was_requested && (RETURN_TIMEOUT..RETURN_BACKOFF).contains(&elapsed) {
-        return report_exhausted(out);
+        // The partner has had time to answer the last request, and is not asked again yet.
+        return report_exhausted(allocator, epoch, request.pool, out);
     }
+
+    // A pending request is not repeated. But a session that was asked to return ranges and requests
+    // some instead has none to spare, while its partner may.
     let is_pending = was_requested && elapsed < RETURN_TIMEOUT;
-    // A session that was asked to return ranges but requests some instead has none to spare. Its partner may.
-    let is_target = is_new_format && ![epoch, Epoch::NONE].contains(&pool.return_requested_for);
+    let follows_demand = returns_follow_demand(allocator.cluster);
+    let is_target = follows_demand && ![epoch, Epoch::NONE].contains(&pool.return_requested_for);
     if is_pending && !is_target {
         return;
     }
@@ -450,20 +455,22 @@ fn request_return(
     } else {
         allocator.cluster.time
     };
-    let own = count_open_ranges(
-        allocator.pools,
-        allocator.ranges,
-        request.pool,
-        epoch,
-        partner_ranges,
-    );
-    let even = u32::try_from((partner_ranges - own).div_ceil(2).max(1)).unwrap_or(u32::MAX);
+
     // The partner knows how many it can spare. Its reserve may be all that is free.
-    let ranges = if is_new_format {
+    let ranges = if follows_demand {
         request.ranges.max(1)
     } else {
+        let own = count_open_ranges(
+            allocator.pools,
+            allocator.ranges,
+            request.pool,
+            epoch,
+            partner_ranges,
+        );
+        let even = u32::try_from((partner_ranges - own).div_ceil(2).max(1)).unwrap_or(u32::MAX);
         request.ranges.min(even)
     };
+
     out.emit(
         Audience::Session(partner),
         StoreEvent::ReturnRanges {
@@ -476,6 +483,22 @@ fn request_return(
         .record_return_request(request.pool, epoch, requested_at);
 }
 
+fn report_exhausted(allocator: &RangeAllocator<'_>, epoch: Epoch, pool: PoolId, out: &mut Applied) {
+    // A pool on hold is not full, and may open at any moment.
+    let state = allocator.pools.get(&pool);
+    if state.is_some_and(|state| held_until(allocator.cluster, state).is_some()) {
+        return;
+    }
+
+    out.emit(
+        Audience::Session(epoch),
+        StoreEvent::PoolExhausted {
+            pool,
+            exhausted: true,
+        },
+    );
+}
+
 /// The partner's session and its number of open ranges (capped), or `None` if it cannot be asked or has none.
 fn partner_with_ranges(
     allocator: &RangeAllocator<'_>,
@@ -484,10 +507,10 @@ fn partner_with_ranges(
 ) -> Option<(Epoch, u64)> {
     let partner = partner_of(allocator.cluster, allocator.pools.get(&id)?, frontend)?;
     let epoch = allocator.sessions.current(partner)?;
-    allocator
-        .sessions
-        .get(&epoch)
-        .filter(|s| may_extend(allocator.cluster, allocator.sessions, allocator.pools, s))?;
+    if !may_be_extended(allocator, epoch) {
+        return None;
+    }
+
     let ranges = count_open_ranges(
         allocator.pools,
         allocator.ranges,

@@ -19,13 +19,19 @@ pub(crate) fn held_until(cluster: &Cluster, state: &PoolState) -> Option<Cluster
     if !cluster.grants_are_held() || state.retired.is_some() {
         return None;
     }
+
     let is_random = has_random_ranges(cluster, state);
-    let counts = |hold: Hold| !is_random || hold.has_prefixes && !is_off(Mechanism::FormerPrefixes);
+    let counts = |hold: Hold| !is_random || delays_random_ranges(hold);
     let until = cluster
         .holds
         .until(state.offered_span(), counts)
         .min(cluster.old_promises_until);
     (cluster.time < until).then_some(until)
+}
+
+/// A random address is unlikely to be a lost one, but it may well lie in a lost delegated prefix.
+fn delays_random_ranges(hold: Hold) -> bool {
+    hold.has_prefixes && !is_off(Mechanism::FormerPrefixes)
 }
 
 /// Frees the ranges in which a frontend has handed over every lease.
@@ -37,6 +43,7 @@ pub(crate) fn open_proven(allocator: &mut RangeAllocator<'_>, owned: &[Span]) {
     if !cluster.old_promises_may_hold() {
         return;
     }
+
     for &(first, last) in owned {
         let Some(pool) = network.pools_at(Prefix::address(first)).next() else {
             continue;
@@ -48,6 +55,7 @@ pub(crate) fn open_proven(allocator: &mut RangeAllocator<'_>, owned: &[Span]) {
             pool: pool.id,
             index: pool.geometry.range_index_of(from),
         };
+
         let is_same_range = allocator
             .pools
             .get(&pool.id)
@@ -55,28 +63,30 @@ pub(crate) fn open_proven(allocator: &mut RangeAllocator<'_>, owned: &[Span]) {
             == Some((first, last));
         // A clipped range could grow over addresses that nobody has vouched for.
         let is_full_size = u128::from(to - from) + 1 == 1 << pool.geometry.range_bits();
+        if !is_same_range || !is_full_size {
+            continue;
+        }
+
+        let is_withheld = allocator
+            .ranges
+            .get(&range)
+            .is_none_or(|known| known.used == RangeUse::Skipped);
+        // Only a record would keep a handed-over lease's address from being assigned again.
+        let unrecorded = &cluster.old_frontends.succession.unrecorded;
+        if !is_withheld || unrecorded.intersects(first, last) {
+            continue;
+        }
+
         let mut budget = usize::MAX;
-        if is_same_range
-            && is_full_size
-            && allocator
-                .ranges
-                .get(&range)
-                .is_none_or(|known| known.used == RangeUse::Skipped)
-            && !cluster
-                .old_frontends
-                .succession
-                .unrecorded
-                .intersects(first, last)
-            && !held_by_others(
-                allocator.pools,
-                allocator.ranges,
-                allocator.leases,
-                pool.id,
-                first,
-                last,
-                &mut budget,
-            )
-        {
+        if !held_by_others(
+            allocator.pools,
+            allocator.ranges,
+            allocator.leases,
+            pool.id,
+            first,
+            last,
+            &mut budget,
+        ) {
             allocator.ranges.set(
                 range,
                 RangeState {
@@ -107,23 +117,22 @@ pub(super) fn grant_during_wait(
     if request.index.is_some() {
         return true;
     }
+
     for granted in 0..request.ranges.min(GRANT_MAX) {
-        let RangeSearch::Found(index, fresh) = pick_during_wait(allocator, request.pool, budget)
+        let search = pick_during_wait(allocator, request.pool, budget);
+        let RangeSearch::Found {
+            index,
+            is_untouched,
+        } = search
         else {
             return granted > 0;
         };
-        grant_range(
-            allocator.pools,
-            allocator.ranges,
-            RangeId {
-                pool: request.pool,
-                index,
-            },
-            epoch,
-            frontend,
-            fresh,
-            out,
-        );
+
+        let range = RangeId {
+            pool: request.pool,
+            index,
+        };
+        grant_range(allocator, range, epoch, frontend, is_untouched, out);
     }
     true
 }
@@ -133,15 +142,20 @@ fn pick_during_wait(
     pool: PoolId,
     budget: &mut usize,
 ) -> RangeSearch {
-    // The old cluster's ranges are not freed until its promises run out, so a free range was proven, or
-    // granted ahead and returned.
-    let may_use_free = allocator.cluster.format >= FORMAT_RECOVERY
+    if may_use_free_ranges(allocator, pool)
+        && let Some(index) = allocator.ranges.of_pool(pool).free.first()
+    {
+        return RangeSearch::found_known(*index);
+    }
+    pick_ahead(allocator, pool, budget)
+}
+
+/// The old cluster's ranges are not freed until its promises run out, so a free range was proven, or
+/// granted ahead and returned.
+fn may_use_free_ranges(allocator: &RangeAllocator<'_>, pool: PoolId) -> bool {
+    allocator.cluster.format >= FORMAT_RECOVERY
         || allocator
             .pools
             .get(&pool)
-            .is_some_and(|state| state.ahead_next > 0);
-    if may_use_free && let Some(index) = allocator.ranges.of_pool(pool).free.first() {
-        return RangeSearch::Found(*index, false);
-    }
-    pick_ahead(allocator, pool, budget)
+            .is_some_and(|state| state.ahead_next > 0)
 }

@@ -1,8 +1,9 @@
 //! Range ownership changes: granting (R1), freeing and closing (R6). Each is sent to the relationship's sessions.
 
 use super::granted_before::was_granted_before;
+use super::selection::RangeAllocator;
 use crate::machine::outcome::{Applied, Audience};
-use crate::machine::tables::{PoolState, PoolTable, RangeState, RangeTable, RangeUse, Session};
+use crate::machine::tables::{PoolTable, RangeState, RangeTable, RangeUse, Session};
 use leasehold_model::session::{RangeRecord, StoreEvent};
 use leasehold_proto::sabotage::{Mechanism, is_off};
 use leasehold_proto::types::{Epoch, FrontendId, PoolId, RangeId};
@@ -20,23 +21,15 @@ pub(crate) fn emit_range(pools: &PoolTable, record: RangeRecord, out: &mut Appli
 
 /// R1: grants a range to `owner`, which must be its frontend's current session.
 pub(super) fn grant_range(
-    pools: &PoolTable,
-    ranges: &mut RangeTable,
+    allocator: &mut RangeAllocator<'_>,
     range: RangeId,
     owner: Epoch,
     frontend: &FrontendId,
     fresh: bool,
     out: &mut Applied,
 ) {
-    let before = ranges.get(&range).copied();
-    // An earlier generation of the pool, or this one before a truncation, may have made unrecorded promises there
-    // (R7).
-    let is_new = |p: &PoolState| before.is_none() && range.index < p.unclean_below;
-    let suspect =
-        pools.get(&range.pool).is_some_and(is_new) || was_granted_before(pools, ranges, range);
-    let unclean =
-        suspect || before.is_some_and(|r| r.unclean || r.used == RangeUse::Skipped && !r.reopened);
-    ranges.set(
+    let unclean = is_unclean(allocator.pools, allocator.ranges, range);
+    allocator.ranges.set(
         range,
         RangeState {
             used: RangeUse::Granted(owner),
@@ -45,6 +38,7 @@ pub(super) fn grant_range(
             reopened: false,
         },
     );
+
     let record = RangeRecord {
         range,
         owner,
@@ -53,7 +47,24 @@ pub(super) fn grant_range(
         fresh,
         replaced: false,
     };
-    emit_range(pools, record, out);
+    emit_range(allocator.pools, record, out);
+}
+
+/// R7: whether a client may have held an address without a record in a range that is about to be
+/// granted. If so, adoption must be forbidden there.
+fn is_unclean(pools: &PoolTable, ranges: &RangeTable, range: RangeId) -> bool {
+    // An earlier generation of the pool, or this one before a truncation, may have made unrecorded
+    // promises there.
+    if was_granted_before(pools, ranges, range) {
+        return true;
+    }
+
+    match ranges.get(&range) {
+        Some(state) => state.unclean || (state.used == RangeUse::Skipped && !state.reopened),
+        None => pools
+            .get(&range.pool)
+            .is_some_and(|pool| range.index < pool.unclean_below),
+    }
 }
 
 /// Frees returned ranges immediately, since their owner has reported all its leases in them.
@@ -79,25 +90,24 @@ pub(crate) fn free_returned(
 pub(crate) fn release_ranges_of(
     pools: &PoolTable,
     ranges: &mut RangeTable,
-    (epoch, session): (Epoch, &Session),
+    epoch: Epoch,
+    session: &Session,
     pool: Option<PoolId>,
     limit: usize,
     out: &mut Applied,
 ) -> usize {
     let in_use = match &session.working_set {
-        _ if session.closed
-            || is_off(Mechanism::ClosedRanges) && session.superseded_by.is_some() =>
-        {
-            None
-        }
+        _ if has_reported_everything(session) => None,
         Some(set) => Some(set),
         None => return 0,
     };
+
     let owned = ranges.owned_from(epoch, pool.map(|pool| RangeId { pool, index: 0 }));
     let unused: Vec<RangeId> = owned
         .filter(|range| in_use.is_none_or(|set| !set.contains(range)))
         .take(limit)
         .collect();
+
     for range in &unused {
         free_range(pools, ranges, *range, true, out);
         if in_use.is_some() {
@@ -105,6 +115,11 @@ pub(crate) fn release_ranges_of(
         }
     }
     unused.len()
+}
+
+/// True after a clean stop. A superseded session may still have unreported leases (R6).
+fn has_reported_everything(session: &Session) -> bool {
+    session.closed || (is_off(Mechanism::ClosedRanges) && session.superseded_by.is_some())
 }
 
 /// Removes a range's owner. `clean` means that it has reported all its leases in the range.
@@ -119,6 +134,7 @@ pub(crate) fn free_range(
         out.record_violation("the range to free, or its pool, is missing");
         return;
     };
+
     let is_withdrawn = pool.retired.is_some() || pool.reaches_past_offer(range.index);
     // Skipped ranges are granted last.
     let used = if is_withdrawn || state.replaced {
@@ -135,6 +151,7 @@ pub(crate) fn free_range(
             reopened: false,
         },
     );
+
     let record = RangeRecord {
         range,
         owner: Epoch::NONE,
@@ -150,7 +167,8 @@ pub(crate) fn free_range(
 pub(crate) fn set_closed(
     pools: &PoolTable,
     ranges: &mut RangeTable,
-    (owner, session): (Epoch, &Session),
+    owner: Epoch,
+    session: &Session,
     range: RangeId,
     closed: bool,
     out: &mut Applied,
@@ -159,23 +177,21 @@ pub(crate) fn set_closed(
         out.record_violation("the range to close or reopen is missing");
         return;
     };
+
     let used = if closed {
         RangeUse::Closed(owner)
     } else {
         RangeUse::Granted(owner)
     };
     ranges.set(range, RangeState { used, ..state });
-    let (frontend, replaced) = (Some(session.frontend.clone()), state.replaced);
-    emit_range(
-        pools,
-        RangeRecord {
-            range,
-            owner,
-            frontend,
-            closed,
-            fresh: false,
-            replaced,
-        },
-        out,
-    );
+
+    let record = RangeRecord {
+        range,
+        owner,
+        frontend: Some(session.frontend.clone()),
+        closed,
+        fresh: false,
+        replaced: state.replaced,
+    };
+    emit_range(pools, record, out);
 }

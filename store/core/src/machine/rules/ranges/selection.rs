@@ -14,14 +14,30 @@ use leasehold_proto::types::{PoolId, Prefix, RangeId};
 /// Maximum ranges granted per request.
 pub(super) const GRANT_MAX: u32 = 256;
 
+/// Random draws per range. Only one that hits a range in use fails.
+const DRAWS_MAX: u64 = 16;
+
 /// The result of searching for a range to grant.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum RangeSearch {
-    /// The range index, and whether the range is untouched: never granted and without lease records.
-    Found(u64, bool),
+    Found {
+        index: u64,
+        /// The range was never granted and has no lease records.
+        is_untouched: bool,
+    },
     NotFound,
     /// The budget ran out; retry later.
     OutOfBudget,
+}
+
+impl RangeSearch {
+    /// The result for a range that has a record already.
+    pub(super) fn found_known(index: u64) -> Self {
+        Self::Found {
+            index,
+            is_untouched: false,
+        }
+    }
 }
 
 /// The tables that granting a range touches. Of a pool, it changes only the cursors and the return request.
@@ -40,19 +56,23 @@ impl RangeAllocator<'_> {
         let Some(state) = self.pools.get(&pool) else {
             return RangeSearch::NotFound;
         };
-        let (last, free) = (state.last_offered_index(), &self.ranges.of_pool(pool).free);
+        let last = state.last_offered_index();
+        let free = &self.ranges.of_pool(pool).free;
+
         if has_random_ranges(self.cluster, state) {
             if let Some(index) = free.range(first_random_index(state)..=last).next() {
-                return RangeSearch::Found(*index, false);
+                return RangeSearch::found_known(*index);
             }
+
             // The lowest ranges come last, and only if the old cluster cannot have leases in them.
-            let search = random::draw(self, state, budget);
+            let search = self.pick_random(state, budget);
             if search != RangeSearch::NotFound
                 || self.cluster.old_promises_may_hold_in(state.offered_span())
             {
                 return search;
             }
         }
+
         // A pool that was changed to `in-order` leaves its random ranges behind.
         let last_free = if is_very_large(self.cluster, state) {
             state.next_fresh_index.min(last)
@@ -60,12 +80,47 @@ impl RangeAllocator<'_> {
             last
         };
         if let Some(index) = free.range(..=last_free).next() {
-            return RangeSearch::Found(*index, false);
+            return RangeSearch::found_known(*index);
         }
+
         match self.pick_fresh(pool, last, budget) {
             RangeSearch::NotFound => self.pick_skipped(pool, last, budget),
             found => found,
         }
+    }
+
+    /// Picks a range that has never been granted, at a random position.
+    pub(super) fn pick_random(&self, state: &PoolState, budget: &mut usize) -> RangeSearch {
+        let Some(entropy) = self.cluster.entropy else {
+            return RangeSearch::NotFound;
+        };
+        let pool = state.pool.id;
+        let records = self.ranges.of_pool(pool).all();
+
+        for attempt in 0..DRAWS_MAX {
+            let index = random::draw(entropy, state, records, attempt);
+            let Some((first, last)) = state.offered_bounds(index) else {
+                continue;
+            };
+            if *budget == 0 {
+                return RangeSearch::OutOfBudget;
+            }
+
+            if !self.ranges.contains_key(&RangeId { pool, index })
+                && !held_by_others(
+                    self.pools,
+                    self.ranges,
+                    self.leases,
+                    pool,
+                    first,
+                    last,
+                    budget,
+                )
+            {
+                return self.found_new(pool, index);
+            }
+        }
+        RangeSearch::NotFound
     }
 
     /// Picks a specific range if it can be granted, and returns whether it is untouched ([`RangeSearch::Found`]).
@@ -77,6 +132,7 @@ impl RangeAllocator<'_> {
             .get(&pool)
             .filter(|state| index <= state.last_offered_index())?;
         let is_untouched = state.next_fresh_index <= index && !self.has_records(pool, index);
+
         while let Some(state) = self
             .pools
             .get(&pool)
@@ -85,12 +141,15 @@ impl RangeAllocator<'_> {
             if *budget == 0 || index - state.next_fresh_index >= *budget as u64 {
                 return None;
             }
-            let (next, unclean_below) = (state.next_fresh_index, state.unclean_below);
+
+            let next = state.next_fresh_index;
+            let unclean_below = state.unclean_below;
             self.pools.use_fresh_range(pool);
             if self.ranges.contains_key(&RangeId { pool, index: next }) {
                 // It was drawn at random, or proven after a restore.
                 continue;
             }
+
             let is_held = self.is_range_held(pool, next, budget);
             let used = if is_held {
                 RangeUse::Skipped
@@ -108,6 +167,7 @@ impl RangeAllocator<'_> {
                 },
             );
         }
+
         match self.ranges.get(&range)?.used {
             RangeUse::Free => Some(is_untouched),
             RangeUse::Skipped if !self.is_range_held(pool, index, budget) => Some(is_untouched),
@@ -128,13 +188,15 @@ impl RangeAllocator<'_> {
             if *budget == 0 {
                 return RangeSearch::OutOfBudget;
             }
+
             self.pools.use_fresh_range(pool);
             if self.ranges.contains_key(&RangeId { pool, index }) {
                 // It was drawn at random, or proven after a restore.
                 continue;
             }
+
             if !self.is_range_held(pool, index, budget) {
-                return RangeSearch::Found(index, !self.has_records(pool, index));
+                return self.found_new(pool, index);
             }
             self.ranges
                 .set(RangeId { pool, index }, RangeState::UNKNOWN);
@@ -146,6 +208,8 @@ impl RangeAllocator<'_> {
         let Some(state) = self.pools.get(&pool) else {
             return RangeSearch::NotFound;
         };
+
+        // Start where the last search stopped, and wrap around.
         let from = state.recheck_from;
         let skipped = &self.ranges.of_pool(pool).skipped;
         let after = skipped
@@ -157,6 +221,7 @@ impl RangeAllocator<'_> {
             .copied()
             .take_while(|index| *index <= last);
         let candidates: Vec<u64> = after.chain(before).take(*budget + 1).collect();
+
         for index in candidates {
             if *budget == 0 {
                 self.pools.set_recheck_from(pool, index);
@@ -164,21 +229,32 @@ impl RangeAllocator<'_> {
             }
             if !self.is_range_held(pool, index, budget) {
                 self.pools.set_recheck_from(pool, index);
-                return RangeSearch::Found(index, false);
+                return RangeSearch::found_known(index);
             }
         }
         RangeSearch::NotFound
     }
 
+    /// The result for a range that has never been granted.
+    pub(super) fn found_new(&self, pool: PoolId, index: u64) -> RangeSearch {
+        RangeSearch::Found {
+            index,
+            is_untouched: !self.has_records(pool, index),
+        }
+    }
+
+    /// Whether another pool or a lost cluster may still use a range's addresses.
     pub(super) fn is_range_held(&self, pool: PoolId, index: u64, budget: &mut usize) -> bool {
         let bounds = self.pools.get(&pool).and_then(|p| p.offered_bounds(index));
         let Some((first, last)) = bounds else {
             return true;
         };
+
         if self.cluster.is_closed_by_old_cluster(first, last) {
             *budget = budget.saturating_sub(1);
             return true;
         }
+
         held_by_others(
             self.pools,
             self.ranges,
@@ -192,7 +268,7 @@ impl RangeAllocator<'_> {
 
     /// Whether a range contains a lease or reservation. Even a never-granted range may have leases from former pools
     /// (`network/successors`).
-    pub(super) fn has_records(&self, pool: PoolId, index: u64) -> bool {
+    fn has_records(&self, pool: PoolId, index: u64) -> bool {
         let bounds = self.pools.get(&pool).and_then(|p| p.offered_bounds(index));
         // Records do not overlap, so only the last one starting before the end needs checking.
         bounds.is_none_or(|(first, last)| {
@@ -224,21 +300,28 @@ pub(crate) fn held_by_others(
     budget: &mut usize,
 ) -> bool {
     *budget = budget.saturating_sub(1);
-    let mut others = pools.overlapping(first, last).filter(|p| p.pool.id != pool);
-    let mut any = false;
-    let owned = others.any(|p| {
-        any = true;
-        let (from, to) = slots_between(p, first, last);
-        let geometry = &p.pool.geometry;
-        ranges.is_owned_between(
-            p.pool.id,
+
+    let mut overlaps_other_pool = false;
+    for other in pools.overlapping(first, last) {
+        if other.pool.id == pool {
+            continue;
+        }
+        overlaps_other_pool = true;
+
+        let (from, to) = slots_between(other, first, last);
+        let geometry = &other.pool.geometry;
+        if ranges.is_owned_between(
+            other.pool.id,
             geometry.range_index_of(from),
             geometry.range_index_of(to),
-        )
-    });
-    if owned || !any {
-        return owned;
+        ) {
+            return true;
+        }
     }
+    if !overlaps_other_pool {
+        return false;
+    }
+
     // Records do not overlap, so only the last one starting before `first` can extend into the span.
     let before = leases.range(..Prefix::address(first)).next_back();
     let before = before.filter(|lease| lease.prefix.last_bits() >= first);

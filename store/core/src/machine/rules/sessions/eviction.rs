@@ -27,6 +27,7 @@ pub(super) fn eviction_time(
     if !may_read || cluster.format < FORMAT_BOUNDED_WAITS {
         return ClusterTime::NEVER;
     }
+
     pools_of(sessions, pools, &session.frontend)
         .map(|pool| full_expiry(cluster, session, pool, ClusterTime::ZERO))
         .fold(session.last_batch_at + IDLE_TIMEOUT, ClusterTime::max)

@@ -6,7 +6,7 @@ use crate::machine::outcome::Applied;
 use crate::machine::rules::deadlines::sessions::is_fully_expired_in;
 use crate::machine::rules::ranges::ownership::free_range;
 use crate::machine::tables::Session;
-use leasehold_proto::types::{Epoch, FrontendId, RangeId, RelationshipId};
+use leasehold_proto::types::{Epoch, FrontendId, LogIndex, RangeId, RelationshipId};
 
 /// Drops a former partner that owns no ranges and has reported everything, once it has acknowledged its remaining
 /// events. It then receives no more events for the relationship, and only its other pools determine its autonomy.
@@ -19,16 +19,20 @@ fn forget_partner(
     if writer.cluster.format < FORMAT_MEMBERSHIP {
         return true;
     }
+
     let applied = writer.cluster.applied;
     let Some(members) = writer.sessions.relationships.get(&relationship) else {
         return true;
     };
+
+    // The first call only records the index that its sessions must acknowledge.
     let Some(settled) = members.settled.get(frontend).copied() else {
         if let Some(members) = writer.sessions.relationships.get_mut(&relationship) {
             members.settled.insert(frontend.clone(), applied);
         }
         return false;
     };
+
     let mut sessions = writer
         .sessions
         .values()
@@ -41,10 +45,12 @@ fn forget_partner(
     if sessions.any(may_read) {
         return false;
     }
+
     if let Some(members) = writer.sessions.relationships.get_mut(&relationship) {
         members.frontends.remove(frontend);
         members.settled.remove(frontend);
     }
+
     // Ended leases no longer wait for this frontend, and its sessions' deadlines change with its pools.
     writer.leases.rescan_relationship(relationship);
     writer.schedule_sessions();
@@ -68,55 +74,71 @@ pub(crate) fn settle_former_partners(
                 .remove(&(relationship, frontend));
             continue;
         };
-        let sessions: Vec<(Epoch, bool)> = writer
-            .sessions
-            .iter()
-            .filter(|(_, s)| s.frontend == frontend)
-            .map(|(epoch, s)| (*epoch, s.closed || s.acked_index >= since))
-            .collect();
-        let (mut owns, mut all_acked) = (false, true);
-        for (epoch, has_acked) in sessions {
-            all_acked &= has_acked
-                || writer.sessions.get(&epoch).is_some_and(|s| {
-                    is_fully_expired_in(
-                        writer.cluster,
-                        writer.pools,
-                        writer.leases,
-                        relationship,
-                        s,
-                    )
-                });
-            let mut pools = writer.ranges.pools_owned_in(epoch);
-            pools.retain(|id| {
-                writer
-                    .pools
-                    .get(id)
-                    .is_some_and(|p| p.pool.relationship == relationship)
-            });
-            for pool in pools {
-                let first = RangeId { pool, index: 0 };
-                let limit = if has_acked { *budget } else { 0 };
-                let ranges: Vec<RangeId> = writer
-                    .ranges
-                    .owned_from(epoch, Some(first))
-                    .take(limit)
-                    .collect();
-                *budget -= ranges.len();
-                for range in ranges {
-                    free_range(writer.pools, writer.ranges, range, true, out);
-                }
-                owns |= writer
-                    .ranges
-                    .owned_from(epoch, Some(first))
-                    .next()
-                    .is_some();
-            }
+
+        let mut is_settled = true;
+        for epoch in writer.sessions.of_frontend(&frontend) {
+            is_settled &= settle_session(writer, relationship, epoch, since, budget, out);
         }
-        if !owns && all_acked && forget_partner(writer, relationship, &frontend) {
+        if is_settled && forget_partner(writer, relationship, &frontend) {
             writer
                 .sessions
                 .former_partners
                 .remove(&(relationship, frontend));
         }
     }
+}
+
+/// Frees a session's ranges in a relationship that its frontend left at log index `since`. Returns
+/// whether the session owns none there, and can have nothing more to report.
+fn settle_session(
+    writer: &mut SessionWriter<'_>,
+    relationship: RelationshipId,
+    epoch: Epoch,
+    since: LogIndex,
+    budget: &mut usize,
+    out: &mut Applied,
+) -> bool {
+    let Some(session) = writer.sessions.get(&epoch) else {
+        return true;
+    };
+    let has_acked = session.closed || session.acked_index >= since;
+    let has_reported = has_acked
+        || is_fully_expired_in(
+            writer.cluster,
+            writer.pools,
+            writer.leases,
+            relationship,
+            session,
+        );
+
+    let mut pools = writer.ranges.pools_owned_in(epoch);
+    pools.retain(|id| {
+        writer
+            .pools
+            .get(id)
+            .is_some_and(|p| p.pool.relationship == relationship)
+    });
+
+    let mut owns_ranges = false;
+    for pool in pools {
+        // R1: until it has acknowledged the removal, the session may still assign from its ranges.
+        let limit = if has_acked { *budget } else { 0 };
+        let first = RangeId { pool, index: 0 };
+        let ranges: Vec<RangeId> = writer
+            .ranges
+            .owned_from(epoch, Some(first))
+            .take(limit)
+            .collect();
+        *budget -= ranges.len();
+        for range in ranges {
+            free_range(writer.pools, writer.ranges, range, true, out);
+        }
+
+        owns_ranges |= writer
+            .ranges
+            .owned_from(epoch, Some(first))
+            .next()
+            .is_some();
+    }
+    has_reported && !owns_ranges
 }

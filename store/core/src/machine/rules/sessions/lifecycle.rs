@@ -30,6 +30,7 @@ pub(crate) struct SessionWriter<'a> {
 }
 
 impl SessionWriter<'_> {
+    /// R4: restarts a session's autonomy period if that is still allowed, and returns whether it was.
     pub(crate) fn extend(&mut self, epoch: Epoch) -> bool {
         let Some(session) = self.sessions.get(&epoch) else {
             return false;
@@ -49,10 +50,12 @@ impl SessionWriter<'_> {
         let Some(session) = self.sessions.get_mut(epoch) else {
             return;
         };
+
         let before = session.acked_index;
         let acked = before.max(batch.acked_index.min(bound));
         let unblocks = session.is_terminated() && acked > before;
         session.acked_index = acked;
+
         if acked > before && self.pools.crosses_limit_change(before, acked) {
             self.on_deadline_change(epoch);
         } else if unblocks {
@@ -65,6 +68,7 @@ impl SessionWriter<'_> {
         if let Some(session) = self.sessions.get_mut(epoch) {
             session.closed = true;
         }
+
         self.withdraw_ranges(epoch, self.range_step(), out);
         self.rescan_for_session(epoch);
         self.schedule_session(epoch);
@@ -77,6 +81,7 @@ impl SessionWriter<'_> {
             out.record_violation("a session with a due transition is missing");
             return 0;
         };
+
         let mut changed = false;
         if !session.is_terminated()
             && !session.closed
@@ -91,18 +96,23 @@ impl SessionWriter<'_> {
             self.defer_blocked_leases();
             changed = true;
         }
+
         let reopened = self.reopen_expired_ranges(epoch, self.range_step(), out);
         if reopened == self.range_step() {
+            // More ranges may be left, so the rest of the transitions wait for the next entry.
             self.schedule_session(epoch);
             return STEP_MAX;
         }
+
         changed |= reopened > 0;
         changed |= evict_if_due(self.cluster, self.sessions, self.pools, self.leases, epoch);
+
         if self.can_delete_session(epoch) {
             self.rescan_for_session(epoch);
             self.sessions.forget(epoch);
             return 1;
         }
+
         self.schedule_session(epoch);
         usize::from(changed)
     }
@@ -174,6 +184,7 @@ impl SessionWriter<'_> {
         if session.closed {
             return ClusterTime::ZERO;
         }
+
         let acked = self.leases.acked_until_max();
         pools_of(self.sessions, self.pools, &session.frontend)
             .map(|p| full_expiry(self.cluster, session, p, acked))
@@ -192,19 +203,17 @@ impl SessionWriter<'_> {
             return deadline_of(self.sessions, self.pools, session);
         }
         if session.closed && self.ranges.owned_from(epoch, None).next().is_some() {
+            // Its deletion waits for its last range. `withdraw_remaining_ranges` reschedules it.
             return ClusterTime::NEVER;
         }
+
         let deletion = if is_obsolete(session) {
             self.final_expiry(session)
         } else {
             ClusterTime::NEVER
         };
-        self.next_reopening(epoch).min(deletion).min(eviction_time(
-            self.cluster,
-            self.sessions,
-            self.pools,
-            session,
-        ))
+        let eviction = eviction_time(self.cluster, self.sessions, self.pools, session);
+        self.next_reopening(epoch).min(deletion).min(eviction)
     }
 
     /// Schedules a timer for a session's next transition.

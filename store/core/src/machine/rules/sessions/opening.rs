@@ -5,7 +5,7 @@ use super::lifecycle::SessionWriter;
 use super::predecessor::apply_working_set;
 use crate::machine::format::{FORMAT_BOUNDED_WAITS, FORMAT_JOURNAL};
 use crate::machine::outcome::{Applied, Audience, Outcome};
-use crate::machine::tables::Session;
+use crate::machine::tables::{Cluster, Session};
 use leasehold_model::session::{HostProof, StoreEvent, WorkingSet};
 use leasehold_proto::types::{Epoch, FrontendId};
 
@@ -21,6 +21,9 @@ pub(crate) fn open(
     let Some(cluster) = &writer.cluster.identity else {
         return Outcome::NotBootstrapped;
     };
+
+    // R11: skip the epochs of reported sessions that this store has lost, so that a new session is
+    // not mistaken for one of them.
     let epoch = loop {
         writer.sessions.epoch_counter += 1;
         let epoch = Epoch::new(cluster.incarnation, writer.sessions.epoch_counter);
@@ -28,11 +31,13 @@ pub(crate) fn open(
             break epoch;
         }
     };
+
     let mut session = Session::new(frontend.clone(), host, writer.cluster.time);
-    session.working_set_version = (writer.cluster.format >= FORMAT_JOURNAL).then_some(0);
+    session.working_set_version = first_working_set_version(writer.cluster);
     if let Some(old) = writer.sessions.open(epoch, session) {
         supersede(writer, old, epoch, out);
     }
+
     if let Some(host) = &host {
         apply_host_proof(writer, frontend, epoch, host);
         if let Some(set) = working_set
@@ -41,8 +46,14 @@ pub(crate) fn open(
             mark_terminated(writer, set.author.epoch);
         }
     }
+
     writer.schedule_session(epoch);
     Outcome::SessionOpened(epoch)
+}
+
+/// `None` in formats without working sets, whose sessions therefore never have one accepted (R12).
+fn first_working_set_version(cluster: &Cluster) -> Option<u64> {
+    (cluster.format >= FORMAT_JOURNAL).then_some(0)
 }
 
 fn supersede(writer: &mut SessionWriter<'_>, old: Epoch, by: Epoch, out: &mut Applied) {
@@ -52,6 +63,7 @@ fn supersede(writer: &mut SessionWriter<'_>, old: Epoch, by: Epoch, out: &mut Ap
         session.superseded_index = at;
         out.emit(Audience::Session(old), StoreEvent::Superseded { by, at });
     }
+
     writer.withdraw_ranges(old, writer.range_step(), out);
     writer.rescan_for_session(old);
     writer.schedule_session(old);
@@ -81,14 +93,27 @@ fn mark_terminated(writer: &mut SessionWriter<'_>, epoch: Epoch) {
     {
         return;
     }
+
     let cluster = writer.cluster;
-    let known = (cluster.format >= FORMAT_BOUNDED_WAITS).then(|| writer.leases.acked_until_max());
     if let Some(session) = writer.sessions.get_mut(epoch) {
         session.proven_terminated = Some(cluster.time);
-        session.knows_until = session.knows_until.or(known);
-        if cluster.format >= FORMAT_JOURNAL {
+        if limits_known_acks(cluster) && session.knows_until.is_none() {
+            session.knows_until = Some(writer.leases.acked_until_max());
+        }
+        if records_proof_index(cluster) {
             session.terminated_index = cluster.applied;
         }
     }
     writer.on_deadline_change(epoch);
+}
+
+/// Whether leases stop waiting for a terminated process on account of later acknowledgements, which
+/// it cannot have seen.
+fn limits_known_acks(cluster: &Cluster) -> bool {
+    cluster.format >= FORMAT_BOUNDED_WAITS
+}
+
+/// Whether the log index of a proof is kept, so that a later Release can override the session (R12).
+fn records_proof_index(cluster: &Cluster) -> bool {
+    cluster.format >= FORMAT_JOURNAL
 }

@@ -5,7 +5,7 @@ use crate::machine::command::JournalOffer;
 use crate::machine::format::{FORMAT_JOURNAL, FORMAT_PARTIAL_JOURNALS};
 use crate::machine::outcome::Applied;
 use crate::machine::tables::{Cluster, Session, SessionTable};
-use leasehold_model::session::{FileAuthor, HostProof, WorkingSet};
+use leasehold_model::session::{FileAuthor, HostProof, JournalSummary, WorkingSet};
 use leasehold_proto::sabotage::{Mechanism, is_off};
 use leasehold_proto::types::{FrontendId, UpdateSeq};
 
@@ -28,23 +28,38 @@ fn session_of<'a>(
 pub(crate) fn next_journal_batch(
     cluster: &Cluster,
     sessions: &SessionTable,
-    JournalOffer {
-        frontend,
-        host,
-        journal,
-    }: &JournalOffer,
+    offer: &JournalOffer,
 ) -> Option<UpdateSeq> {
-    let session = session_of(cluster, sessions, frontend, &journal.author)?;
-    let continues = session.journal_accepted
-        || journal.continues(session.applied_sequence, session.applied_nonce)
-        || is_off(Mechanism::JournalPosition);
+    let journal = &offer.journal;
+    let session = session_of(cluster, sessions, &offer.frontend, &journal.author)?;
 
     let next = session.applied_sequence.next();
     let has_next = match journal.partial_until {
-        Some(last) => cluster.format >= FORMAT_PARTIAL_JOURNALS && next <= last,
-        None => journal.is_final(host),
+        Some(last) => accepts_partial_journals(cluster) && next <= last,
+        None => journal.is_final(&offer.host),
     };
-    (continues && has_next).then_some(next)
+    (continues_session(journal, session) && has_next).then_some(next)
+}
+
+/// Whether a journal continues from the last batch that the store applied. Otherwise it may be an old
+/// copy, which does not show everything that the session left unreported.
+fn continues_session(journal: &JournalSummary, session: &Session) -> bool {
+    session.journal_accepted
+        || journal.continues(session.applied_sequence, session.applied_nonce)
+        || is_off(Mechanism::JournalPosition)
+}
+
+/// Whether a journal that may have lost its last writes can still add its leases.
+fn accepts_partial_journals(cluster: &Cluster) -> bool {
+    cluster.format >= FORMAT_PARTIAL_JOURNALS
+}
+
+/// Whether a working set is new enough. An outdated one may omit a range with unreported leases.
+fn is_current(set: &WorkingSet, session: &Session) -> bool {
+    session
+        .working_set_version
+        .is_some_and(|lowest| lowest <= set.version)
+        || is_off(Mechanism::WorkingSetVersion)
 }
 
 /// Frees a session's ranges outside its working set, and returns whether the set proves that its process has
@@ -59,14 +74,14 @@ pub(super) fn apply_working_set(
     let Some(session) = session_of(writer.cluster, writer.sessions, frontend, &set.author) else {
         return false;
     };
-    let is_current = session
-        .working_set_version
-        .is_some_and(|lowest| lowest <= set.version)
-        || is_off(Mechanism::WorkingSetVersion);
+
+    // A process that is still running could go on to use any of its ranges.
     let has_rebooted = host.boot_id != set.author.host.boot_id;
-    if !is_current || !(has_rebooted || host.proves_termination_of(&set.author.host)) {
+    let has_terminated = has_rebooted || host.proves_termination_of(&set.author.host);
+    if !is_current(set, session) || !has_terminated {
         return false;
     }
+
     if let Some(session) = writer.sessions.get_mut(set.author.epoch) {
         session.working_set = Some(set.ranges.iter().copied().collect());
     }

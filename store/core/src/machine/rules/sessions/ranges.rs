@@ -23,9 +23,14 @@ pub(crate) fn has_ranges_to_withdraw(ranges: &RangeTable, epoch: Epoch, session:
 }
 
 impl SessionWriter<'_> {
+    /// Whether a session's ranges are withdrawn over several log entries.
+    fn withdraws_gradually(&self) -> bool {
+        self.cluster.format >= FORMAT_GRADUAL_RELEASE
+    }
+
     /// How many ranges one step handles.
     pub(super) fn range_step(&self) -> usize {
-        if self.cluster.format >= FORMAT_GRADUAL_RELEASE {
+        if self.withdraws_gradually() {
             STEP_MAX
         } else {
             usize::MAX
@@ -44,11 +49,14 @@ impl SessionWriter<'_> {
             out.record_violation("the session whose ranges are withdrawn is missing");
             return 0;
         };
-        let freed = release_ranges_of(self.pools, self.ranges, (epoch, session), None, limit, out);
+
+        let freed = release_ranges_of(self.pools, self.ranges, epoch, session, None, limit, out);
         let open = self.ranges.first_open(epoch, limit - freed);
         for range in &open {
-            set_closed(self.pools, self.ranges, (epoch, session), *range, true, out);
+            set_closed(self.pools, self.ranges, epoch, session, *range, true, out);
         }
+
+        // The working set is kept until all the ranges outside it have been freed.
         if session.working_set.is_some() {
             self.activity.counters.reopened += freed as u64;
             if freed < limit
@@ -62,13 +70,15 @@ impl SessionWriter<'_> {
 
     /// Continues where earlier calls of [`Self::withdraw_ranges`] reached their limit.
     pub(crate) fn withdraw_remaining_ranges(&mut self, budget: &mut usize, out: &mut Applied) {
-        if self.cluster.format < FORMAT_GRADUAL_RELEASE {
+        if !self.withdraws_gradually() {
             return;
         }
+
         for epoch in Vec::from_iter(self.sessions.keys().copied()) {
             let Some(session) = self.sessions.get(&epoch) else {
                 continue;
             };
+
             let is_closed = session.closed;
             if has_ranges_to_withdraw(self.ranges, epoch, session) {
                 *budget -= self.withdraw_ranges(epoch, *budget, out);
@@ -91,6 +101,7 @@ impl SessionWriter<'_> {
             out.record_violation("the session whose ranges are reopened is missing");
             return 0;
         };
+
         let mut expired = Vec::new();
         for pool in self.ranges.pools_owned_in(epoch) {
             let state = self.pools.get(&pool);
@@ -106,6 +117,8 @@ impl SessionWriter<'_> {
                 break;
             }
         }
+
+        // The session may have left leases unreported, so the ranges no longer allow adoption (R7).
         for range in &expired {
             free_range(self.pools, self.ranges, *range, false, out);
         }

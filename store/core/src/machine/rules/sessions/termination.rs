@@ -26,6 +26,7 @@ pub(crate) fn declare_down(
     if all.is_empty() {
         return Outcome::DeclareRefused(DeclareRefusal::NoSession);
     }
+
     let remaining: Vec<Epoch> = all
         .into_iter()
         .filter(|e| {
@@ -39,6 +40,7 @@ pub(crate) fn declare_down(
     if remaining.is_empty() {
         return Outcome::DeclareRefused(DeclareRefusal::NothingLeft);
     }
+
     let time = writer.cluster.time;
     for epoch in &remaining {
         if let Some(session) = writer.sessions.get_mut(*epoch) {
@@ -62,11 +64,13 @@ pub(crate) fn remove_frontend(
     if writer.cluster.is_configured(frontend) {
         return Outcome::DeclareRefused(DeclareRefusal::Configured);
     }
+
     let mut all = writer.sessions.of_frontend(frontend);
     all.retain(|epoch| *epoch <= newest);
     if all.is_empty() {
         return Outcome::DeclareRefused(DeclareRefusal::NoSession);
     }
+
     // Some may have stopped cleanly, or be declared down already.
     let _nothing_left = declare_down(writer, frontend, newest, out);
     let known = writer.leases.acked_until_max();
@@ -92,18 +96,21 @@ pub(crate) fn withdraw_down(
             .get(e)
             .is_some_and(|s| s.declared_down.is_some())
     });
+
     if declared.is_empty() {
         return Outcome::DeclareRefused(DeclareRefusal::NotDeclared);
     }
     if declared.iter().any(|e| is_expired_in_any_pool(writer, *e)) {
         return Outcome::DeclareRefused(DeclareRefusal::TooLate);
     }
+
     for epoch in &declared {
         if let Some(session) = writer.sessions.get_mut(*epoch) {
             session.declared_down = None;
             // Undoes a removal for the newest session. A superseded session keeps its limit.
             session.knows_until = session.superseded_by.and(session.knows_until);
         }
+
         let past = writer
             .sessions
             .get(epoch)
@@ -111,6 +118,7 @@ pub(crate) fn withdraw_down(
         if let Some(session) = writer.sessions.get_mut(*epoch) {
             session.ended = past;
         }
+
         reopen_for_owner(writer, *epoch, out);
         writer.on_deadline_change(*epoch);
     }
@@ -146,6 +154,7 @@ fn reopen_for_owner(writer: &mut SessionWriter<'_>, epoch: Epoch, out: &mut Appl
     else {
         return;
     };
+
     for range in writer.ranges.owned_by(epoch, None) {
         // R11: ranges that were taken back after data loss stay closed.
         let is_held = writer
@@ -155,7 +164,8 @@ fn reopen_for_owner(writer: &mut SessionWriter<'_>, epoch: Epoch, out: &mut Appl
         set_closed(
             writer.pools,
             writer.ranges,
-            (epoch, session),
+            epoch,
+            session,
             range,
             is_held,
             out,
