@@ -241,20 +241,17 @@ impl CommandBatch {
             .map_err(|e| CommandError::Decode(e.to_string()))?;
         let format = raw.format_version;
         check_format(format)?;
+
         let commands = raw
             .commands
             .into_iter()
             .map(Command::from_wire)
             .collect::<Result<_, _>>()?;
-        let (stamp, entropy) = (
-            ClusterTime::from_millis(raw.stamp_ms),
-            raw.entropy[..].try_into().ok(),
-        );
         Ok(Self {
             format,
-            stamp,
+            stamp: ClusterTime::from_millis(raw.stamp_ms),
             unix_ms: raw.unix_ms,
-            entropy,
+            entropy: raw.entropy[..].try_into().ok(),
             commands,
         })
     }

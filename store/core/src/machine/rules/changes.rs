@@ -50,9 +50,9 @@ pub(crate) fn record_lease_change(
         (Some(old), LeaseState::Active)
             if old.binding == new.binding && old.state_since == new.state_since =>
         {
-            // A restored record has no session. Always record its first renewal, because the history may show it
-            // as ended.
-            let is_first = was_overlaid || old.epoch.is_none() && !new.epoch.is_none();
+            // A restored record has no session. Always record its first renewal, because the
+            // history may show it as ended.
+            let is_first = was_overlaid || (old.epoch.is_none() && !new.epoch.is_none());
             if !is_first && is_same_step(old.valid_until, new.valid_until) && old.extra == new.extra
             {
                 return;
@@ -63,11 +63,14 @@ pub(crate) fn record_lease_change(
         (None, _) => return,
         (Some(old), LeaseState::Released) => (ChangeKind::Released, old),
         (Some(old), LeaseState::Expired) => (ChangeKind::Expired, old),
+
+        // A quarantine that an operator requested has an entry in `quarantines`, and is no Decline.
         (Some(old), LeaseState::Abandoned) if !leases.quarantines.contains_key(&new.prefix) => {
             (ChangeKind::Declined, old)
         }
         (Some(old), _) => (ChangeKind::Ended, old),
     };
+
     let pool = pools.get(&lease.pool).map(|state| Arc::clone(&state.pool));
     push_change(
         sessions,
@@ -127,6 +130,7 @@ pub(super) fn record_registration(
         Some(_) => ChangeKind::Renewed,
         None => ChangeKind::Registered,
     };
+
     push_change(
         sessions,
         activity,
@@ -144,11 +148,14 @@ pub(super) fn record_registration_end(
     ended: &Arc<Registration>,
     epoch: Epoch,
 ) {
-    let kind = match epoch.is_none() {
-        false => ChangeKind::Released,
-        true if ended.valid_until <= cluster.time => ChangeKind::Expired,
-        true => ChangeKind::Ended,
+    let kind = if !epoch.is_none() {
+        ChangeKind::Released
+    } else if ended.valid_until <= cluster.time {
+        ChangeKind::Expired
+    } else {
+        ChangeKind::Ended
     };
+
     push_change(
         sessions,
         activity,

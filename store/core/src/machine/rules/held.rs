@@ -28,8 +28,26 @@ fn is_held(pool_lease: LeaseState) -> bool {
     matches!(pool_lease, LeaseState::Active | LeaseState::Expired)
 }
 
-fn is_equivalent(old: &Lease, new: &Lease) -> bool {
-    (old.valid_until, &old.binding, &old.extra) == (new.valid_until, &new.binding, &new.extra)
+/// Whether a change of the held lease matters to DNS records, leasequery, routes or hooks.
+fn has_changed(old: Option<&Arc<Lease>>, new: Option<&Arc<Lease>>) -> bool {
+    match (old, new) {
+        (Some(old), Some(new)) => {
+            old.valid_until != new.valid_until
+                || old.binding != new.binding
+                || old.extra != new.extra
+        }
+        (None, None) => false,
+        _ => true,
+    }
+}
+
+fn push_if_changed(old: Option<&Arc<Lease>>, new: Option<&Arc<Lease>>, out: &mut Applied) {
+    if has_changed(old, new) {
+        out.held.push(HeldChange {
+            old: old.cloned(),
+            new: new.cloned(),
+        });
+    }
 }
 
 /// The time up to which every session that may have made promises has reported.
@@ -64,6 +82,7 @@ pub(crate) fn all(
     reservations: &ReservationTable,
 ) -> Vec<SharedLease> {
     let reported_until = all_reported_until(cluster, sessions);
+
     let fixed = reservations
         .above(None)
         .filter_map(|reserved| held(reserved.lease.as_ref(), None, reported_until));
@@ -71,6 +90,7 @@ pub(crate) fn all(
         is_held(lease.state)
             && held(reservations.fixed_lease(lease.prefix), None, reported_until).is_none()
     });
+
     fixed
         .cloned()
         .map(SharedLease::from)
@@ -94,52 +114,42 @@ pub(crate) fn collect_held_changes(
     let expired = reservations
         .expiring_between(reported_before, reported_until)
         .map(|at| (at, reservations.fixed_lease(at).cloned()));
+
     // The first item for each address is its lease before the entry.
     let mut fixed_before = BTreeMap::new();
     for (prefix, lease) in changed.into_iter().chain(expired) {
         fixed_before.entry(prefix).or_insert(lease);
     }
+
     for (prefix, before) in &fixed_before {
         out.reindex_lease(*prefix, before.as_ref(), reservations.fixed_lease(*prefix));
     }
     for LeaseChange { prefix, old, new } in pool_leases {
         out.reindex_lease(*prefix, old.as_ref(), new.as_ref());
     }
-    let mut push = |old: Option<&Arc<Lease>>, new: Option<&Arc<Lease>>| {
-        if old
-            .zip(new)
-            .map_or(old.is_some() || new.is_some(), |(old, new)| {
-                !is_equivalent(old, new)
-            })
-        {
-            out.held.push(HeldChange {
-                old: old.cloned(),
-                new: new.cloned(),
-            });
-        }
-    };
+
+    // Addresses whose pool lease has changed, and possibly their fixed lease too.
     for LeaseChange { prefix, old, new } in pool_leases {
-        let (fixed, before) = (
-            reservations.fixed_lease(*prefix),
-            fixed_before.remove(prefix),
-        );
+        let fixed = reservations.fixed_lease(*prefix);
+        let before = fixed_before.remove(prefix);
         let before = before.as_ref().map_or(fixed, Option::as_ref);
-        push(
-            held(before, old.as_ref(), reported_before),
-            held(fixed, new.as_ref(), reported_until),
-        );
+
+        let old = held(before, old.as_ref(), reported_before);
+        let new = held(fixed, new.as_ref(), reported_until);
+        push_if_changed(old, new, out);
     }
+
+    // Addresses at which only the fixed lease has changed.
     for (prefix, before) in &fixed_before {
+        let fixed = reservations.fixed_lease(*prefix);
         let pool_lease = leases.get(prefix);
-        push(
-            held(before.as_ref(), pool_lease.as_ref(), reported_before),
-            held(
-                reservations.fixed_lease(*prefix),
-                pool_lease.as_ref(),
-                reported_until,
-            ),
-        );
+
+        let old = held(before.as_ref(), pool_lease.as_ref(), reported_before);
+        let new = held(fixed, pool_lease.as_ref(), reported_until);
+        push_if_changed(old, new, out);
     }
+
+    // The second loop may have broken the address order that `Applied::held` promises.
     if !fixed_before.is_empty() {
         out.held.sort_by_key(|change| {
             change

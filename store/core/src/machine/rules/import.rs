@@ -141,6 +141,11 @@ fn is_untouched_import(lease: &Lease) -> bool {
     lease.epoch.is_none() && lease.others_version == LogIndex(0) && lease.created > LogIndex(0)
 }
 
+/// Whether an import keeps relay data, and leases outside the pools on links with a lookup.
+fn imports_subscribers(cluster: &Cluster) -> bool {
+    cluster.format >= FORMAT_IMPORT_SUBSCRIBERS
+}
+
 /// The tables that an imported lease is checked against.
 pub(crate) struct ImportChecker<'a> {
     pub(crate) cluster: &'a Cluster,
@@ -159,6 +164,7 @@ impl ImportChecker<'_> {
         if raw.left_secs == 0 {
             return Ok(self.check_ended_import(raw));
         }
+
         let candidate = Candidate::from_wire(raw, replace)?;
         let prefix = candidate.prefix;
         let network = self
@@ -181,6 +187,7 @@ impl ImportChecker<'_> {
         {
             return Ok(import);
         }
+
         let home = home.ok_or(ImportRefusal::OutsidePools)?;
         let mut lease = self.imported_lease(
             raw,
@@ -195,6 +202,7 @@ impl ImportChecker<'_> {
             // It replaces the client's fixed lease, so it must not end earlier (R2).
             lease.valid_until = lease.valid_until.max(own.valid_until);
         }
+
         self.check_pool_import(&candidate, lease)
     }
 
@@ -205,7 +213,7 @@ impl ImportChecker<'_> {
             .reservations
             .at(prefix)
             .any(|reserved| reserved.host.is_some());
-        if self.cluster.format < FORMAT_IMPORT_SUBSCRIBERS
+        if !imports_subscribers(self.cluster)
             || has_host
             || candidate.raw.declined
             || candidate.kind != prefix.kind()
@@ -304,15 +312,18 @@ impl ImportChecker<'_> {
             .fixed_leases_at(prefix)
             .chain(&pool_lease)
             .filter(|old| old.binding.duid != *duid);
+
         // A disconnected frontend may have extended another client's apparently expired lease (R2).
         let is_in_doubt = !self.knows_all_promises()
             && matches!(&reserved.access, Access::Only(last) | Access::Paused(last) if last != duid);
         if !replace && (is_in_doubt || !others.all(|old| self.is_outdated(old, ends))) {
             return Err(ImportRefusal::AlreadyAssigned);
         }
+
         let own = self
             .fixed_leases_at(prefix)
-            .find(|fixed| (fixed.prefix, &fixed.binding.duid) == (prefix, duid));
+            .find(|fixed| fixed.prefix == prefix && fixed.binding.duid == *duid);
+
         let may_be_fixed = reserved.prefix == prefix && !raw.declined;
         let key = if may_be_fixed {
             reserved.host.as_ref()
@@ -325,6 +336,7 @@ impl ImportChecker<'_> {
             Some(key) => key.matches(duid, &raw.hardware_address),
             None => Some(false),
         };
+
         // The lease of a roaming host moves to the right link at its first renewal.
         let link = key
             .zip(self.cluster.network.as_ref())
@@ -332,38 +344,40 @@ impl ImportChecker<'_> {
                 "" => network.links.first(),
                 name => network.link_named(name),
             });
+
+        // If it is unknown whether the client is the host, keep it as a pool lease. If it is the
+        // host, it is still served meanwhile.
+        let counts_as_host = matches_host.unwrap_or(own.is_some() || !is_in_pool);
+        if counts_as_host && let Some(link) = link {
+            let lease = self.imported_lease(raw, prefix, candidate.binding(link.id), None);
+            return Ok(Some(Import::Fixed(lease, matches_host.is_some())));
+        }
+
+        // The reservation is ending, and waits for this lease.
+        if let Some(own) = own
+            && reserved.host.is_none()
+        {
+            if raw.declined || ends <= own.valid_until + EXPIRY_TOLERANCE {
+                return Ok(Some(Import::Nothing(ImportChange::Known)));
+            }
+            let lease = self.imported_lease(raw, prefix, own.binding.clone(), None);
+            return Ok(Some(Import::Fixed(lease, true)));
+        }
+
+        if !is_in_pool {
+            return Err(ImportRefusal::Reserved);
+        }
+
+        // R10: a frontend may have given the address to its host without having reported that.
         let is_open_to_others = match &reserved.access {
             Access::Nobody => false,
             Access::Only(only) => only != duid || pool_lease.is_none(),
             Access::Open | Access::Paused(_) => true,
         };
-        // If it is unknown whether the client is the host, keep it as a pool lease. If it is the host, it is still
-        // served meanwhile.
-        let counts_as_host = matches_host.unwrap_or(own.is_some() || !is_in_pool);
-        if counts_as_host && let Some(link) = link {
-            let lease = self.imported_lease(raw, prefix, candidate.binding(link.id), None);
-            Ok(Some(Import::Fixed(lease, matches_host.is_some())))
-        } else if let Some(own) = own
-            && reserved.host.is_none()
-        {
-            // The reservation is ending, and waits for this lease.
-            Ok(Some(
-                if raw.declined || ends <= own.valid_until + EXPIRY_TOLERANCE {
-                    Import::Nothing(ImportChange::Known)
-                } else {
-                    Import::Fixed(
-                        self.imported_lease(raw, prefix, own.binding.clone(), None),
-                        true,
-                    )
-                },
-            ))
-        } else if !is_in_pool {
-            Err(ImportRefusal::Reserved)
-        } else if is_open_to_others && !replace && !self.knows_all_promises() {
-            Err(ImportRefusal::PossiblyAssigned)
-        } else {
-            Ok(None)
+        if is_open_to_others && !replace && !self.knows_all_promises() {
+            return Err(ImportRefusal::PossiblyAssigned);
         }
+        Ok(None)
     }
 
     /// Whether Kea made this pseudo-DUID from the relay option by which the host is known.
@@ -371,6 +385,7 @@ impl ImportChecker<'_> {
         let Some(line) = Line::of_pseudo_duid(duid.as_bytes()) else {
             return false;
         };
+
         self.cluster.format >= FORMAT_LINES
             && key.is_port()
             && key.fields()[1..].contains(&&line.value[..])
@@ -391,17 +406,18 @@ impl ImportChecker<'_> {
         let Some(old) = &self.leases.overlapping(prefix).next() else {
             return Ok(Import::Record(lease));
         };
-        if (old.prefix, old.pool) != (prefix, lease.pool) {
+        if old.prefix != prefix || old.pool != lease.pool {
             return Err(ImportRefusal::OverlapsRemovedPool);
         }
+
         let adds_relay_data =
             is_untouched_import(old) && old.extra.is_none() && lease.extra.is_some();
-        let is_same =
-            (&old.binding, old.state) == (&lease.binding, lease.state) && !adds_relay_data;
+        let is_same = old.binding == lease.binding && old.state == lease.state && !adds_relay_data;
         let is_declined = raw.declined && old.state == LeaseState::Abandoned;
-        if is_declined || is_same && lease.valid_until <= old.valid_until + EXPIRY_TOLERANCE {
+        if is_declined || (is_same && lease.valid_until <= old.valid_until + EXPIRY_TOLERANCE) {
             return Ok(Import::Nothing(ImportChange::Known));
         }
+
         if old.binding == lease.binding
             && !raw.declined
             && old.state != LeaseState::Free
@@ -409,6 +425,7 @@ impl ImportChecker<'_> {
         {
             return Ok(Import::Record(self.merge_extension(old, &lease)));
         }
+
         // A disconnected frontend may have extended a lease that has ended but is not yet free (R2).
         let ends = if raw.declined {
             ClusterTime::NEVER
@@ -420,6 +437,7 @@ impl ImportChecker<'_> {
             LeaseState::Free => is_untouched_import(old) || self.knows_all_promises(),
             _ => self.is_outdated(old, ends),
         };
+
         if !is_replaceable && !replace {
             return Err(ImportRefusal::AlreadyAssigned);
         }
@@ -455,12 +473,14 @@ impl ImportChecker<'_> {
             .prefix
             .as_ref()
             .and_then(|prefix| convert::prefix(prefix).ok());
+
         // Other servers keep no client for a declined address.
         let is_zero = |duid: &[u8]| duid.iter().all(|byte| *byte == 0);
         let is_match = |old: &&Arc<Lease>| {
             let duid = old.binding.duid.as_bytes();
             is_untouched_import(old) && (duid == raw.duid || is_zero(duid) && is_zero(&raw.duid))
         };
+
         let fixed = prefix
             .and_then(|prefix| self.reservations.shared(prefix)?.lease.as_ref())
             .filter(is_match);
@@ -469,6 +489,7 @@ impl ImportChecker<'_> {
         {
             return Import::EndOfFixed(fixed.prefix);
         }
+
         let old = prefix.and_then(|prefix| self.leases.get(&prefix));
         old.as_ref()
             .filter(is_match)
@@ -508,6 +529,7 @@ impl ImportChecker<'_> {
             .min(limit)
             .max(remaining);
         let age_ms = u64::from(valid.to_wire() - remaining.to_wire()) * 1000;
+
         Lease {
             prefix,
             pool: pool.map_or(PoolId(0), |pool| pool.id),
@@ -539,7 +561,7 @@ impl ImportChecker<'_> {
 
     /// Unusable relay data is left out, because refusing the lease would leave its address unprotected.
     fn imported_extra(&self, raw: &v1::ImportedLease) -> Option<LeaseExtra> {
-        if self.cluster.format < FORMAT_IMPORT_SUBSCRIBERS || raw.declined {
+        if !imports_subscribers(self.cluster) || raw.declined {
             return None;
         }
 

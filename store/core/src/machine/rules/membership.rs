@@ -4,7 +4,7 @@
 //! until it has acknowledged the removal, after all its earlier updates, or has fully expired (R4). After that it can
 //! change nothing and blocks nothing. Its autonomy is not extended, so the wait always ends.
 
-use crate::machine::format::{FORMAT_LINKS_WITHOUT_POOLS, FORMAT_MEMBERSHIP};
+use crate::machine::format::{FORMAT_LINKS_WITHOUT_POOLS, FORMAT_MEMBERSHIP, FORMAT_SUBSCRIBERS};
 use crate::machine::tables::{Cluster, PoolState, PoolTable, Session, SessionTable};
 use leasehold_proto::lease::Lease;
 use leasehold_proto::types::{FrontendId, LinkId, LogIndex, RelationshipId};
@@ -52,6 +52,12 @@ pub(super) fn left_at(
     members.frontends.get(&session.frontend).copied().flatten()
 }
 
+/// Whether the leases on a link belong to lines, which are kept apart even if their routers have the
+/// same DUID.
+pub(super) fn leases_belong_to_lines(cluster: &Cluster, link: LinkId) -> bool {
+    cluster.format >= FORMAT_SUBSCRIBERS && cluster.identify_by(link).is_some()
+}
+
 /// Whether the configuration allows extending a session's autonomy.
 pub(super) fn is_extendable(cluster: &Cluster, session: &Session) -> bool {
     cluster.format < FORMAT_MEMBERSHIP || cluster.is_configured(&session.frontend)
@@ -87,7 +93,8 @@ pub(super) fn relationships_on(
         .chain(with_pool)
 }
 
-/// The pools whose leases a frontend may know, retired ones included. Of those with the same limits, only one.
+/// The pools whose leases a frontend may know, retired ones included. Only one of several pools with
+/// the same limits is listed.
 pub(super) fn pools_of<'a>(
     sessions: &'a SessionTable,
     pools: &'a PoolTable,

@@ -90,7 +90,9 @@ fn is_denied(row: &NameRow) -> bool {
 
 /// Whether `new` includes all records of `row`. It may add a PTR record.
 fn covers(new: &NameRow, row: &NameRow) -> bool {
-    (&new.fqdn, &new.duid, is_denied(new)) == (&row.fqdn, &row.duid, is_denied(row))
+    new.fqdn == row.fqdn
+        && new.duid == row.duid
+        && is_denied(new) == is_denied(row)
         && zone_of(new.forward.as_ref()) == zone_of(row.forward.as_ref())
         && row
             .reverse
@@ -104,6 +106,7 @@ fn successor(row: &NameRow, mut new: NameRow) -> Option<NameRow> {
     if !row.removing || row.forward.is_some() {
         return None;
     }
+
     let old = row.reverse.as_ref()?;
     match &mut new.reverse {
         // The row's own PTR record is not sent before the older one is removed.
@@ -118,6 +121,16 @@ fn successor(row: &NameRow, mut new: NameRow) -> Option<NameRow> {
         _ => return None,
     }
     Some(new)
+}
+
+/// Whether a host's name outranks those of other clients, and ends with its reservation.
+fn hosts_own_names(cluster: &Cluster) -> bool {
+    cluster.format >= FORMAT_HOSTNAMES
+}
+
+/// Whether a restored row's updates are sent again.
+fn resends_after_restore(cluster: &Cluster) -> bool {
+    cluster.format >= FORMAT_RECOVERY
 }
 
 /// The DNS rows, and the tables that determine which lease holds an address.
@@ -154,6 +167,7 @@ impl NameWriter<'_> {
             .as_ref()?
             .name()
             .filter(|name| !name.is_cleared())?;
+
         let waiting = |zone: &v1::Zone| ZoneUpdate {
             zone: zone.name.clone(),
             state: UpdateState::Waiting.into(),
@@ -167,7 +181,8 @@ impl NameWriter<'_> {
             version: self.cluster.applied.0,
             ..NameRow::default()
         };
-        if self.cluster.format >= FORMAT_HOSTNAMES {
+
+        if hosts_own_names(self.cluster) {
             let is_used_by_host = || {
                 self.rivals(&row)
                     .any(|(_, other)| other.claim() == NameClaim::Host)
@@ -188,6 +203,7 @@ impl NameWriter<'_> {
                 ..row
             };
         }
+
         if name.has_flag(FLAG_S) {
             row.forward = network.forward_zone(&row.fqdn).map(waiting);
         }
@@ -195,6 +211,7 @@ impl NameWriter<'_> {
         if row.forward.is_none() && row.reverse.is_none() {
             return None;
         }
+
         let stale = self.stale_addresses(lease, &row)?;
         Some((row, stale))
     }
@@ -219,7 +236,10 @@ impl NameWriter<'_> {
         let same_ia = siblings
             .filter_map(|(at, _)| self.held(at))
             .filter(|other| other.binding.iaid == lease.binding.iaid);
-        let (mut same_host, mut stale) = (Vec::new(), Vec::new());
+
+        // A host's name displaces those of other clients.
+        let mut same_host = Vec::new();
+        let mut stale = Vec::new();
         if row.claim() == NameClaim::Host {
             for (at, other) in self.rivals(row) {
                 if at == lease.prefix.bits() {
@@ -232,6 +252,7 @@ impl NameWriter<'_> {
                 }
             }
         }
+
         for other in same_ia.chain(same_host.into_iter().filter_map(|at| self.held(at))) {
             let is_neighbour = other.binding.duid != lease.binding.duid
                 && other.binding.link == lease.binding.link;
@@ -247,6 +268,8 @@ impl NameWriter<'_> {
                 Ordering::Equal => {}
             }
         }
+
+        // R11: an unconfirmed lease may be outdated, so it takes the name from no other address.
         if !stale.is_empty() && is_unconfirmed(self.leases, self.reservations, lease.prefix) {
             stale.clear();
         }
@@ -294,15 +317,17 @@ impl NameWriter<'_> {
         let Some(network) = &self.cluster.network else {
             return;
         };
-        if self.cluster.format < FORMAT_HOSTNAMES || network.to_wire().zones.is_empty() {
+        if !hosts_own_names(self.cluster) || network.to_wire().zones.is_empty() {
             return;
         }
+
         let old_hosts = old
             .filter(|old| !Arc::ptr_eq(old, network))
             .into_iter()
             .flat_map(|old| &old.hosts);
         let changed = old_hosts.filter(|host| network.host_named(&host.name) != Some(host));
         released.extend(changed.filter_map(|host| host.hostname()));
+
         let rows = released
             .iter()
             .flat_map(|hostname| self.dns.with_hostname(hostname));
@@ -314,6 +339,7 @@ impl NameWriter<'_> {
             }
             _ => None,
         });
+
         let addresses: BTreeSet<_> = rows.map(|(at, _)| at).chain(reserved).collect();
         for address in addresses {
             self.sync_address(address, self.held(address).as_deref());
@@ -329,6 +355,7 @@ impl NameWriter<'_> {
             }
             return;
         };
+
         let has_failed = matches!(row.state(), UpdateState::Taken | UpdateState::Refused);
         if row.removing {
             match desired.and_then(|new| successor(row, new)) {
@@ -338,6 +365,7 @@ impl NameWriter<'_> {
             }
             return;
         }
+
         let Some(NameRow {
             claim,
             link,
@@ -348,6 +376,7 @@ impl NameWriter<'_> {
         else {
             return self.requeue_name(address, true);
         };
+
         let adds_reverse = row.reverse.is_none() && reverse.is_some();
         if adds_reverse || (row.claim, row.link, row.iaid) != (claim, link, iaid) {
             let reverse = row.reverse.clone().or(reverse);
@@ -362,6 +391,7 @@ impl NameWriter<'_> {
                 }),
             );
         }
+
         if has_failed && !adds_reverse {
             self.requeue_name(address, false);
         }
@@ -372,6 +402,7 @@ impl NameWriter<'_> {
         let Some(mut row) = self.dns.get(&address).cloned() else {
             return;
         };
+
         for update in row.forward.iter_mut().chain(&mut row.reverse) {
             update.set_state(UpdateState::Waiting);
             update.problem.clear();
@@ -389,7 +420,7 @@ impl NameWriter<'_> {
     /// Queues a restored row's updates again, because the old cluster may have removed its records.
     pub(crate) fn requeue_restored(&mut self, address: u128) {
         self.dns.detach(address, self.cluster.applied);
-        if self.cluster.format >= FORMAT_RECOVERY
+        if resends_after_restore(self.cluster)
             && let Some(row) = self.dns.get(&address)
         {
             self.requeue_name(address, row.removing);
@@ -413,6 +444,7 @@ impl NameWriter<'_> {
         let Some((_, next)) = self.dns.named(fqdn).take(ROWS_PER_NAME_MAX).find(is_taken) else {
             return;
         };
+
         let addresses: Vec<_> = self
             .dns
             .siblings(next)
@@ -433,22 +465,26 @@ impl NameWriter<'_> {
         )
     }
 
+    /// Returns `None` if the result is ignored, for example because the row has changed since.
     fn apply_result(&mut self, result: &v1::NameResult) -> Option<()> {
         let address = convert::address(&result.address, "address").ok()?;
         let is_current =
-            |row: &&NameRow| (row.version, row.removing) == (result.version, result.removing);
+            |row: &&NameRow| row.version == result.version && row.removing == result.removing;
         let mut row = self.dns.get(&address).filter(is_current)?.clone();
+
         let update = if result.reverse {
             &mut row.reverse
         } else {
             &mut row.forward
         };
         let mut answered = update.take()?;
+
         let is_done = result.state() == UpdateState::Done;
         if is_done && !answered.old_fqdn.is_empty() {
             // Bump the version so that this result is not mistaken for that of the row's own update, which follows.
             answered.old_fqdn.clear();
-            (*update, row.version) = (Some(answered), self.cluster.applied.0);
+            *update = Some(answered);
+            row.version = self.cluster.applied.0;
         } else if !(is_done && row.removing) {
             *update = Some(ZoneUpdate {
                 state: result.state,
@@ -456,16 +492,19 @@ impl NameWriter<'_> {
                 ..answered
             });
         } else if !result.reverse {
+            // The AAAA record has been removed, so another client may have the name now.
             self.reassign_name(&row.fqdn);
         }
+
         if row.forward.is_none() && row.reverse.is_none() {
             self.drop_name(address);
         } else {
             let next = self.name_at(address).and_then(|new| successor(&row, new));
             self.dns.set(address, next.or(Some(row)));
         }
+
         // The address's next name may have to displace other rows.
-        if self.cluster.format >= FORMAT_HOSTNAMES
+        if hosts_own_names(self.cluster)
             && result.removing
             && self.dns.get(&address).is_some_and(|next| !next.removing)
         {
@@ -502,12 +541,14 @@ pub(crate) fn name_job(
 ) -> Option<NameJob> {
     let row = dns.get(&address)?;
     let (_, is_reverse) = ready_updates(row).find(|(update, _)| update.zone == zone)?;
+
     let siblings = dns.siblings(row).take(ROWS_PER_NAME_MAX);
     let siblings = siblings
         .filter(|(at, other)| {
             *at != address && !other.removing && other.forward.is_some() && !is_denied(other)
         })
         .map(|(at, _)| at);
+
     let names = cluster.network.as_ref().and_then(|network| {
         let of_link = network
             .link(LinkId(row.link))
@@ -519,6 +560,7 @@ pub(crate) fn name_job(
     let conflict_resolution = names
         .map(v1::Names::conflict_resolution)
         .unwrap_or_default();
+
     Some(NameJob {
         address,
         row: row.clone(),

@@ -24,6 +24,7 @@ pub(crate) fn init_secret(
     if cluster.identity.is_none() {
         return Outcome::NotBootstrapped;
     }
+
     let kept = cluster.reconfigure.secret.is_none();
     if kept {
         cluster.reconfigure.secret = Some(secret.clone());
@@ -49,6 +50,7 @@ pub(crate) fn request_reconfigure(
     if cluster.reconfigure.secret.is_none() {
         return Outcome::ReconfigureRefused(ReconfigureRefusal::NoKeys);
     }
+
     let has_link = |id| {
         cluster
             .network
@@ -65,9 +67,11 @@ pub(crate) fn request_reconfigure(
     let Some(audience) = audience else {
         return Outcome::ReconfigureRefused(ReconfigureRefusal::Unknown);
     };
+
     cluster.reconfigure.requests += 1;
     let number = cluster.reconfigure.requests;
     let replay = replay_for_command(incarnation, number, cluster.time);
+
     let request = ReconfigureCommand {
         scope: target.clone(),
         message,

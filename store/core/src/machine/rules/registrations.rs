@@ -24,7 +24,7 @@ use leasehold_model::session::StoreEvent;
 use leasehold_proto::lease::{Lease, LeaseState};
 use leasehold_proto::registration::{LEGACY_LIFETIME_MAX, Registration, RegistrationUpdate};
 use leasehold_proto::time::ClusterTime;
-use leasehold_proto::types::{Epoch, Prefix, RelationshipId};
+use leasehold_proto::types::{Epoch, LinkId, Prefix, RelationshipId};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -71,20 +71,15 @@ impl Registrar<'_> {
         out: &mut Applied,
     ) {
         for old in registrations {
-            let on_link = self
-                .cluster
-                .network
-                .as_ref()
-                .and_then(|n| n.link_at(Prefix::address(old.address)));
-            let link = on_link
-                .map(|link| link.id)
-                .or_else(|| Some(self.leases.covering(old.address)?.binding.link));
-            let Some(link) = link else { continue };
+            let Some(link) = self.link_of(old.address) else {
+                continue;
+            };
             let update = RegistrationUpdate {
                 link,
                 valid_until: shift.apply(old.valid_until),
                 ..old.clone()
             };
+
             let is_outdated = self.registrations.get(&old.address).is_some_and(|known| {
                 !known.epoch.is_none() && known.valid_until >= update.valid_until
             });
@@ -92,6 +87,16 @@ impl Registrar<'_> {
                 self.register(epoch, &update, out);
             }
         }
+    }
+
+    /// The link of an on-link address, or that of the delegated prefix that contains the address.
+    fn link_of(&self, address: u128) -> Option<LinkId> {
+        if let Some(network) = &self.cluster.network
+            && let Some(link) = network.link_at(Prefix::address(address))
+        {
+            return Some(link.id);
+        }
+        Some(self.leases.covering(address)?.binding.link)
     }
 
     /// Whether a session may register an address or end its registration. Its frontend must serve the address's link.
@@ -110,10 +115,14 @@ impl Registrar<'_> {
         if !serves_link {
             return false;
         }
+
         let recorded = self.registrations.get(&update.address);
+
+        // An expiry of zero ends the registration.
         if update.valid_until == ClusterTime::ZERO {
             return recorded.is_some_and(|r| r.duid == update.duid && r.link == update.link);
         }
+
         let address = Prefix::address(update.address);
         let link = self
             .cluster
@@ -123,7 +132,7 @@ impl Registrar<'_> {
             .filter(|l| l.register_addresses);
         link.is_some_and(|link| match self.leases.covering(update.address) {
             Some(lease) if lease.state != LeaseState::Free => {
-                self.cluster.format >= FORMAT_REGISTRATION_LIFETIMES
+                allows_own_prefix(self.cluster)
                     && lease.state == LeaseState::Active
                     && lease.is_prefix_of(update.link, &update.duid)
             }
@@ -135,12 +144,14 @@ impl Registrar<'_> {
         if update.valid_until == ClusterTime::ZERO {
             return self.end_registration(update.address, epoch, out);
         }
+
         self.cancel_registration_timer(update.address);
         let recorded = self
             .registrations
             .get(&update.address)
             .filter(|r| r.duid == update.duid);
-        let as_reported = self.cluster.format >= FORMAT_REGISTRATION_LIFETIMES;
+
+        let as_reported = keeps_reported_lifetimes(self.cluster);
         let bound = if as_reported {
             ClusterTime::NEVER
         } else {
@@ -154,6 +165,7 @@ impl Registrar<'_> {
         } else {
             None
         };
+
         if let Some(recorded) = recorded {
             // Reports from different frontends may be reordered; those from one frontend cannot.
             if recorded.epoch != epoch || !as_reported {
@@ -161,6 +173,7 @@ impl Registrar<'_> {
             }
             since = recorded.since;
         }
+
         let registration = Arc::new(Registration {
             address: update.address,
             link: update.link,
@@ -171,6 +184,7 @@ impl Registrar<'_> {
             version: self.cluster.applied,
             extra,
         });
+
         self.timers
             .schedule(valid_until, Timer::Registration(update.address.into()));
         self.emit_registration(&registration, out);
@@ -188,6 +202,7 @@ impl Registrar<'_> {
         let Some(ended) = self.registrations.remove(&address) else {
             return;
         };
+
         record_registration_end(self.cluster, self.sessions, self.activity, &ended, epoch);
         let ended = Registration {
             valid_until: ClusterTime::ZERO,
@@ -201,8 +216,7 @@ impl Registrar<'_> {
     /// Ends the registrations covered by a lease that was created or freed. A client keeps those in its own prefix
     /// while the lease is active.
     pub(crate) fn end_registrations_in(&mut self, lease: &Lease, out: &mut Applied) {
-        let keeps_own = lease.state == LeaseState::Active
-            && self.cluster.format >= FORMAT_REGISTRATION_LIFETIMES;
+        let keeps_own = lease.state == LeaseState::Active && allows_own_prefix(self.cluster);
         let prefix = lease.prefix;
         let covered = self.registrations.range(prefix.bits()..=prefix.last_bits());
         let others = covered.filter(|(_, r)| !(keeps_own && lease.is_prefix_of(r.link, &r.duid)));
@@ -214,12 +228,13 @@ impl Registrar<'_> {
     /// Expires registrations on links where the new configuration disables them; timers then remove them in bounded
     /// steps. This lets an operator clear infinite registrations.
     pub(crate) fn close_registrations(&mut self) {
-        if self.cluster.format < FORMAT_REGISTRATION_LIFETIMES {
+        if !keeps_reported_lifetimes(self.cluster) {
             return;
         }
         let Some(network) = self.cluster.network.clone() else {
             return;
         };
+
         let is_over = |r: &Registration| {
             r.valid_until > self.cluster.time
                 && !network
@@ -231,6 +246,7 @@ impl Registrar<'_> {
             .iter()
             .filter(|(_, r)| is_over(r))
             .map(|(address, _)| *address);
+
         for address in over.collect::<Vec<_>>() {
             self.cancel_registration_timer(address);
             if let Some(registration) = self.registrations.get_mut(&address) {
@@ -279,6 +295,16 @@ impl Registrar<'_> {
             out.emit(Audience::Relationship(relationship), event);
         }
     }
+}
+
+/// Whether a client may register an address in its own delegated prefix.
+pub(super) fn allows_own_prefix(cluster: &Cluster) -> bool {
+    cluster.format >= FORMAT_REGISTRATION_LIFETIMES
+}
+
+/// Whether a registration lasts as long as its client says, rather than [`LEGACY_LIFETIME_MAX`] at most.
+fn keeps_reported_lifetimes(cluster: &Cluster) -> bool {
+    cluster.format >= FORMAT_REGISTRATION_LIFETIMES
 }
 
 pub(crate) fn registration_deadline(

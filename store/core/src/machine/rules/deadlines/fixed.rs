@@ -14,7 +14,8 @@ pub(crate) fn fixed_lease_expiry(cluster: &Cluster, lease: &Lease) -> ClusterTim
     }
 }
 
-/// The same for the other DUIDs and IAIDs that had the lease before its current binding.
+/// When the other DUIDs and IAIDs that had a fixed lease before its current binding have stopped
+/// using it. A fixed lease keeps the end of their promises in `acked_until`.
 pub(crate) fn earlier_bindings_expiry(cluster: &Cluster, lease: &Lease) -> ClusterTime {
     if lease.state == LeaseState::Released || lease.acked_until == ClusterTime::ZERO {
         return ClusterTime::ZERO;
@@ -33,6 +34,7 @@ pub(crate) fn fixed_expiry(
     let extended_at = session.extended_at.min(stopped_at);
     let deadline =
         (extended_at + bounds.autonomy).min(session.autonomy_ended().unwrap_or(ClusterTime::NEVER));
+
     full_expiry(
         extended_at,
         deadline,

@@ -8,8 +8,7 @@
 //! before it learns of the lease, and from then on extends no newer lease (R6).
 
 use super::sessions::{full_expiry, is_fully_expired};
-use crate::machine::format::FORMAT_SUBSCRIBERS;
-use crate::machine::rules::membership::{left_at, may_know, may_report};
+use crate::machine::rules::membership::{leases_belong_to_lines, left_at, may_know, may_report};
 use crate::machine::tables::{Cluster, LeaseTable, PoolState, PoolTable, Session, SessionTable};
 use leasehold_proto::lease::{Lease, LeaseExtra, LeaseState};
 use leasehold_proto::lifetimes::expires_at;
@@ -46,6 +45,7 @@ fn quarantine_end(
     let Some(pool) = pools.get(&lease.pool) else {
         return ClusterTime::NEVER;
     };
+
     let promises_expiry = expires_at(lease.valid_until, lease.valid, &cluster.timing());
     let requested = leases.quarantines.get(&lease.prefix).copied();
     requested
@@ -93,13 +93,16 @@ pub(crate) fn may_free(
     let Some(pool) = pools.get(&lease.pool) else {
         return true;
     };
+
     if cluster.time < cluster.held_for_old_promises(lease) {
         // Unknown sessions of the old cluster may have extended it.
         return false;
     }
+
     if cluster.time < held_for_line(cluster, lease) {
         return false;
     }
+
     // The queue waits for every active session. This check must match, or replicas would free the lease at
     // different log indexes.
     extenders(cluster, sessions, relationship)
@@ -144,6 +147,7 @@ pub(crate) fn blocked_until(
     lease: &Lease,
 ) -> Option<ClusterTime> {
     let pool = pools.get(&lease.pool)?;
+
     extenders(cluster, sessions, pool.pool.relationship)
         .filter(|s| {
             s.is_terminated() && s.acked_index < lease.version && could_have_extended(s, lease)
@@ -153,6 +157,7 @@ pub(crate) fn blocked_until(
                 && !is_overridden(s, lease)
         })
         .map(|s| full_expiry(cluster, s, pool, lease.acked_until))
+        // A lease that ended after one of these waits was over is not blocked by it.
         .chain(Some(cluster.held_for_old_promises(lease)).filter(|held| lease.state_since < *held))
         .chain(Some(held_for_line(cluster, lease)).filter(|held| lease.state_since < *held))
         .max()
@@ -171,6 +176,7 @@ pub(crate) fn free_at_latest(
     } else {
         lease_deadline(cluster, pools, leases, lease.prefix)
     };
+
     let ended = Lease {
         version: cluster.applied,
         ..lease.clone()
@@ -206,9 +212,11 @@ pub(crate) fn active_watermark(
         .unwrap_or(LogIndex(u64::MAX))
 }
 
-/// R12: whether a Release overrides the unreported extensions of all sessions that are exempt from newer leases, so
-/// that the lease may count as new. Their processes must have terminated before the Release arrived. `seen` is a log index
-/// that its recipient had read by then.
+/// R12: whether a released lease may count as newly created, which spares it the wait for superseded
+/// sessions and former partners.
+///
+/// The Release overrides their unreported extensions only if all their processes had terminated
+/// before it arrived. `seen` is a log index that its recipient had read by then.
 pub(crate) fn is_released_after_terminations(
     cluster: &Cluster,
     sessions: &SessionTable,
@@ -217,7 +225,7 @@ pub(crate) fn is_released_after_terminations(
     seen: LogIndex,
 ) -> bool {
     // A terminated process may have passed the lease to another router on the line, which has released nothing.
-    if cluster.format >= FORMAT_SUBSCRIBERS && cluster.identify_by(lease.binding.link).is_some() {
+    if leases_belong_to_lines(cluster, lease.binding.link) {
         return false;
     }
 
@@ -232,17 +240,25 @@ pub(crate) fn is_released_after_terminations(
         {
             continue;
         }
-        let Some(terminated) = session.proven_terminated else {
-            return false;
-        };
-        let was_seen = (LogIndex(1)..=seen).contains(&session.terminated_index)
-            && terminated + cluster.timing().margin(Duration::ZERO) <= cluster.time;
-        if !was_seen && !is_off(Mechanism::ReleaseAfterTermination) {
+
+        if !had_terminated(cluster, session, seen) {
             return false;
         }
         overrides_any = true;
     }
     overrides_any
+}
+
+/// Whether a session's process had terminated before a Release whose recipient had read up to `seen`.
+/// The proof of that must also be at least one safety margin old.
+fn had_terminated(cluster: &Cluster, session: &Session, seen: LogIndex) -> bool {
+    let Some(terminated) = session.proven_terminated else {
+        return false;
+    };
+
+    let was_seen = (LogIndex(1)..=seen).contains(&session.terminated_index)
+        && terminated + cluster.timing().margin(Duration::ZERO) <= cluster.time;
+    was_seen || is_off(Mechanism::ReleaseAfterTermination)
 }
 
 /// Whether an operator has freed the lease, overriding the wait for this terminated session.

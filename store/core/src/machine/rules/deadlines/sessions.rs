@@ -38,17 +38,12 @@ fn has_unreported(
     if session.closed {
         return false;
     }
-    let relationships = sessions.relationships.iter().filter(|(_, members)| {
-        members
-            .frontends
-            .get(&session.frontend)
-            .copied()
-            .flatten()
-            .is_some_and(|left| session.acked_index < left)
-    });
-    relationships
-        .map(|(id, _)| *id)
-        .any(|relationship| !is_fully_expired_in(cluster, pools, leases, relationship, session))
+
+    sessions.relationships.iter().any(|(id, members)| {
+        let left_at = members.frontends.get(&session.frontend).copied().flatten();
+        left_at.is_some_and(|left| session.acked_index < left)
+            && !is_fully_expired_in(cluster, pools, leases, *id, session)
+    })
 }
 
 /// Whether a session has fully expired for all leases of a relationship.
@@ -106,11 +101,15 @@ pub(crate) fn full_expiry(
     if session.closed {
         return ClusterTime::ZERO;
     }
+
     let limits = pool.limits_for(session.acked_index);
     let deadline = deadline(session, limits.autonomy);
+
+    // A session that receives no more events cannot rely on an acknowledgement that came later.
     let acked_until = session
         .knows_until
         .map_or(acked_until, |known| known.min(acked_until));
+
     lifetimes::full_expiry(
         session.extended_at,
         deadline,

@@ -77,12 +77,17 @@ pub(super) fn storable(
         Ok(_) if raw.encoded_len() > BYTES_MAX => Err(format!(
             "a host reservation is limited to {BYTES_MAX} bytes: move its options to a class"
         )),
-        Ok(host) if host.is_roaming() && format < FORMAT_LINES => Err(
+        Ok(host) if host.is_roaming() && !allows_roaming(format) => Err(
             "the prefix is not in any pool: set the host's `link`, or upgrade all store nodes"
                 .to_owned(),
         ),
         Ok(host) => Ok(host),
     }
+}
+
+/// Whether a host may have a reserved prefix without a link.
+fn allows_roaming(format: u32) -> bool {
+    format >= FORMAT_LINES
 }
 
 /// Adds hosts to the store, accepting or refusing each independently. With `replace`, a host replaces one of the
@@ -97,17 +102,15 @@ pub(crate) fn put_hosts(
         let refusal = result(Err(EditRefusal::NoNetwork));
         return Outcome::Hosts(vec![refusal; hosts.len()]);
     };
-    let put = |(raw, checked)| match storable(raw, checked, writer.cluster.format) {
-        Err(why) => HostResult::refused(HostRefusal::Invalid, why),
-        Ok(host) => result(put_host(writer, &network, Arc::new(host), replace, out)),
-    };
-    Outcome::Hosts(
-        hosts
-            .iter()
-            .zip(network.check_hosts(hosts))
-            .map(put)
-            .collect(),
-    )
+
+    let mut results = Vec::with_capacity(hosts.len());
+    for (raw, checked) in hosts.iter().zip(network.check_hosts(hosts)) {
+        results.push(match storable(raw, checked, writer.cluster.format) {
+            Err(why) => HostResult::refused(HostRefusal::Invalid, why),
+            Ok(host) => result(put_host(writer, &network, Arc::new(host), replace, out)),
+        });
+    }
+    Outcome::Hosts(results)
 }
 
 pub(crate) fn change_answers(
@@ -140,6 +143,7 @@ fn evict_answers(writer: &mut HostWriter<'_>, host: &Host, out: &mut Applied) {
     if host.answer().is_some() || !writer.hosts.has_answers() {
         return;
     }
+
     let reserved = host
         .fixed
         .iter()
@@ -151,12 +155,14 @@ fn evict_answers(writer: &mut HostWriter<'_>, host: &Host, out: &mut Applied) {
     let names: Vec<_> = keys
         .filter_map(|key| Some(writer.hosts.with_key(&key)?.name.clone()))
         .collect();
+
     for name in names {
         remove_answer(writer, &name, out);
     }
 }
 
-/// Removes the answer that a new answer's router has behind a redundant relay. It would alternate between the two.
+/// Removes the answer that a new answer's router has behind a redundant relay. The router would
+/// otherwise alternate between the two answers.
 fn evict_same_router(writer: &mut HostWriter<'_>, host: &Host, out: &mut Applied) {
     if writer.cluster.format >= FORMAT_SUBSCRIBERS
         && let Some(alias) = host
@@ -168,7 +174,8 @@ fn evict_same_router(writer: &mut HostWriter<'_>, host: &Host, out: &mut Applied
     }
 }
 
-/// The comparison is part of the entry, because the leader cannot see changes that are still in flight.
+/// Replaces or removes a host, unless it has changed since it was read. The comparison is part of the
+/// entry, because the leader cannot see changes that are still in flight.
 pub(crate) fn swap_host(
     writer: &mut HostWriter<'_>,
     swap: &v1::SwapHost,
@@ -185,6 +192,7 @@ pub(crate) fn swap_host(
         let why = format!("host `{name}` has changed since it was read: read it again");
         return Outcome::Hosts(vec![HostResult::refused(HostRefusal::Modified, why)]);
     }
+
     match swap.host {
         Some(_) => put_hosts(writer, swap.host.as_slice(), true, out),
         None => remove_hosts(writer, &[name], out),
@@ -214,6 +222,7 @@ pub(crate) fn put_host(
         None if writer.hosts.len() >= HOSTS_MAX => return Err(EditRefusal::TooManyHosts),
         old => old.is_some(),
     };
+
     let earlier = earlier_answer(writer, &host);
     let is_obstacle = |other: &Host| {
         other.name != *name
@@ -229,9 +238,11 @@ pub(crate) fn put_host(
     ) {
         return Err(EditRefusal::Clash(clash));
     }
+
     if exists && let Some(old) = writer.hosts.remove(name) {
         withdraw(writer, &old, Some(&host), out);
     }
+
     // As with a reservation by MAC address, the device need not wait for its own leases (R10).
     if let Some(old) = earlier.and_then(|old| writer.hosts.remove(&old.name)) {
         out.emit(
@@ -240,6 +251,7 @@ pub(crate) fn put_host(
         );
         writer.end_reservations(&old, Some(&host), out);
     }
+
     add(writer, host, out);
     Ok(if exists {
         HostChange::Changed
@@ -281,17 +293,28 @@ pub(crate) fn remove_hosts(
     if writer.cluster.identity.is_none() {
         return Outcome::NotBootstrapped;
     }
-    let remove = |name: &String| match writer.hosts.remove(name) {
+
+    let results = names
+        .iter()
+        .map(|name| result(remove_host(writer, name, out)));
+    Outcome::Hosts(results.collect())
+}
+
+fn remove_host(
+    writer: &mut HostWriter<'_>,
+    name: &str,
+    out: &mut Applied,
+) -> Result<HostChange, EditRefusal> {
+    match writer.hosts.remove(name) {
         Some(old) => {
             withdraw(writer, &old, None, out);
             Ok(HostChange::Removed)
         }
         None if host_named(writer.cluster, writer.hosts, name).is_some() => {
-            Err(EditRefusal::DefinedInFile(name.clone()))
+            Err(EditRefusal::DefinedInFile(name.to_owned()))
         }
-        None => Err(EditRefusal::UnknownHost(name.clone())),
-    };
-    Outcome::Hosts(names.iter().map(remove).map(result).collect())
+        None => Err(EditRefusal::UnknownHost(name.to_owned())),
+    }
 }
 
 /// Removes a host of the store and ends its reservations, except those that `new` keeps under the same key.
@@ -324,12 +347,14 @@ pub(crate) fn follow_network(
     if writer.reservations.bounds_max().is_some() {
         writer.reservations.network_changed(writer.cluster.applied);
     }
+
     for host in old.iter().flat_map(|old| &old.hosts) {
         let kept = new
             .host_by_key(&host.key)
             .filter(|kept| kept.key == host.key);
         writer.end_reservations(host, kept.map(AsRef::as_ref), out);
     }
+
     for (name, host) in &renumbered {
         if let Some(old) = writer.hosts.remove(name) {
             withdraw(writer, &old, Some(host), out);
@@ -338,10 +363,22 @@ pub(crate) fn follow_network(
     for host in renumbered.into_values() {
         add(writer, host, out);
     }
+
     for host in &new.hosts {
         evict_answers(writer, host, out);
         writer.reserve_for(host, out);
     }
+
+    follow_identify_by(writer, old, new, out);
+}
+
+/// Updates the reservations of the store's hosts on links whose `identify_by` has changed.
+fn follow_identify_by(
+    writer: &mut HostWriter<'_>,
+    old: Option<&Network>,
+    new: &Network,
+    out: &mut Applied,
+) {
     let mut reidentified = BTreeSet::new();
     for link in &new.links {
         if old
@@ -351,6 +388,7 @@ pub(crate) fn follow_network(
             reidentified.insert(link.name.as_str());
         }
     }
+
     if !reidentified.is_empty() {
         let hosts = writer
             .hosts

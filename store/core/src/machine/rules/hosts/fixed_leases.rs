@@ -16,6 +16,7 @@ use crate::machine::rules::deadlines::fixed::{
 };
 use crate::machine::rules::leases::promise::is_from_earlier_router;
 use crate::machine::rules::leases::update::extra_in_format;
+use crate::machine::rules::membership::leases_belong_to_lines;
 use crate::machine::tables::{ANY_LINK, Cluster, ReservationRecord};
 use leasehold_model::host::{Access, FixedBounds, Holder, Reservation};
 use leasehold_proto::lease::{
@@ -37,6 +38,7 @@ pub(crate) fn apply_fixed(
         let Some(old) = writer.reservations.get(&update.prefix) else {
             continue;
         };
+
         let new = match update.kind {
             UpdateKind::Promise => promise_fixed(writer, epoch, update, old.clone()),
             UpdateKind::Release => release_fixed(
@@ -56,8 +58,10 @@ pub(crate) fn apply_fixed(
             UpdateKind::Adopt => claim(writer, update, old.clone()),
         };
         let Some(new) = new else { continue };
+
         writer.activity.record_request(update);
         let notify = !is_plain_renewal(&old.shared, &new.shared);
+
         if update.kind != UpdateKind::Adopt
             && let Some(lease) = &new.shared.lease
         {
@@ -82,6 +86,7 @@ pub(crate) fn apply_fixed(
                 lease,
             );
         }
+
         if notify {
             writer.reservations.put(new, out)
         } else {
@@ -95,7 +100,7 @@ fn is_replacement(cluster: &Cluster, record: &ReservationRecord) -> bool {
     let is_roaming = record.link == ANY_LINK && record.shared.host.is_some();
     record.is_by_line
         || is_roaming
-        || cluster.format >= FORMAT_SUBSCRIBERS && record.is_leased_by_line()
+        || (cluster.format >= FORMAT_SUBSCRIBERS && record.is_leased_by_line())
 }
 
 fn promise_fixed(
@@ -104,9 +109,12 @@ fn promise_fixed(
     update: &LeaseUpdate,
     mut record: ReservationRecord,
 ) -> Option<ReservationRecord> {
+    // `base_version` is the reservation's `since` as the sender knew it. Promises that are based on
+    // one before `oldest_since` have run out during an earlier wait.
     if !(record.oldest_since()..=record.shared.since).contains(&update.base_version) {
         return None;
     }
+
     // A faulty frontend must not be able to block an address forever.
     let latest = max_fixed_expiry_from_now(writer.cluster, writer.reservations);
     let mut lease = Lease {
@@ -144,41 +152,20 @@ fn promise_fixed(
     follow_holder(&mut record, &lease);
 
     // A router that has changed its DUID but not its hardware address keeps its port.
-    if writer.cluster.format >= FORMAT_LINES
-        && record
-            .shared
-            .is_same_router(LeaseExtra::interface(lease.extra.as_ref()))
-    {
+    if is_same_router(writer.cluster, &record, &lease) {
         record.allow(
             Access::Only(lease.binding.duid.clone()),
             writer.cluster.applied,
         );
     }
+
     record.contender = None;
-    if let Some(old) = record
-        .shared
-        .lease
-        .as_deref()
-        .filter(|old| old.state != LeaseState::Released)
+    if let Some(old) = &record.shared.lease
+        && old.state != LeaseState::Released
     {
-        // A late or shorter promise must not hide a longer one (R2).
-        lease.valid_until = lease.valid_until.max(old.valid_until);
-        lease.valid = lease.valid.max(old.valid);
-        let others_until = if old.binding == lease.binding {
-            old.acked_until
-        } else {
-            old.valid_until
-        };
-        lease.acked_until = lease.acked_until.max(others_until);
-        lease.created = lease.created.max(old.created);
-        lease.others_version = changed_by_others(old, epoch);
-        if old.state == LeaseState::Active
-            && old.binding == lease.binding
-            && writer.cluster.time < old.valid_until
-        {
-            lease.state_since = old.state_since;
-        }
+        merge_earlier_promises(writer.cluster, &mut lease, old, epoch);
     }
+
     // Configured lifetimes may have increased since the reservation was created.
     let host = record
         .shared
@@ -195,12 +182,41 @@ fn promise_fixed(
             };
             network.fixed_terms(host, link, update.prefix, LifetimeHint::default())
         });
+
     let shared = &mut record.shared;
     shared.bounds = terms.map_or(shared.bounds, |terms| terms.bounds.at_least(shared.bounds));
     shared.lease = Some(Arc::new(lease));
     // A frontend serves an unconfirmed reservation only for a renewal that confirms it (R11).
     shared.confirmation = Confirmation::Confirmed;
     Some(record)
+}
+
+/// Whether a lease is for the router that has a port reservation, judging by its hardware address.
+fn is_same_router(cluster: &Cluster, record: &ReservationRecord, lease: &Lease) -> bool {
+    let interface = LeaseExtra::interface(lease.extra.as_ref());
+    cluster.format >= FORMAT_LINES && record.shared.is_same_router(interface)
+}
+
+/// Makes a new fixed lease cover the promises of the one that it replaces.
+fn merge_earlier_promises(cluster: &Cluster, lease: &mut Lease, old: &Lease, epoch: Epoch) {
+    // A late or shorter promise must not hide a longer one (R2).
+    lease.valid_until = lease.valid_until.max(old.valid_until);
+    lease.valid = lease.valid.max(old.valid);
+
+    // If the binding changes, the old one joins those whose promises end at `acked_until`.
+    let is_same_binding = old.binding == lease.binding;
+    let others_until = if is_same_binding {
+        old.acked_until
+    } else {
+        old.valid_until
+    };
+    lease.acked_until = lease.acked_until.max(others_until);
+
+    lease.created = lease.created.max(old.created);
+    lease.others_version = changed_by_others(old, epoch);
+    if old.state == LeaseState::Active && is_same_binding && cluster.time < old.valid_until {
+        lease.state_since = old.state_since;
+    }
 }
 
 /// Keeps the holder at its line's newest router. Once nothing waits, the lease itself shows the line.
@@ -226,13 +242,16 @@ fn release_fixed(
     state: LeaseState,
 ) -> Option<ReservationRecord> {
     let lease = Arc::make_mut(record.shared.lease.as_mut()?);
+
     if lease.binding != update.binding || changed_by_others(lease, epoch) > update.base_version {
         return None;
     }
     if state == LeaseState::Released && cluster.time < earlier_bindings_expiry(cluster, lease) {
         return None;
     }
-    (lease.state, lease.state_since) = (state, cluster.time);
+
+    lease.state = state;
+    lease.state_since = cluster.time;
     Some(record)
 }
 
@@ -250,13 +269,13 @@ fn claim(
         record.shared.confirmation = Confirmation::Disputed;
         return Some(record);
     }
+
     if update.base_version != record.shared.since {
         return None;
     }
 
-    // A claim for a line carries its relay data.
     let cluster = writer.cluster;
-    if cluster.format >= FORMAT_SUBSCRIBERS && update.extra.is_some() {
+    if is_claim_for_line(cluster, update) {
         return lines::claim(writer.obstacles(), writer.hosts, update, record);
     }
 
@@ -268,8 +287,7 @@ fn claim(
         .is_some_and(|lease| cluster.time < fixed_lease_expiry(cluster, lease));
 
     // Routers on different lines may have the same DUID and IAID, as may the interfaces of one host.
-    let has_lines =
-        cluster.format >= FORMAT_SUBSCRIBERS && cluster.identify_by(update.binding.link).is_some();
+    let has_lines = leases_belong_to_lines(cluster, update.binding.link);
     let may_share_binding = has_lines
         || record
             .shared
@@ -281,6 +299,7 @@ fn claim(
         .lease
         .as_ref()
         .is_some_and(|lease| may_share_binding || lease.binding != update.binding);
+
     match record.is_port().then(|| record.shared.access.clone()) {
         Some(Access::Open) => record.allow(Access::Only(duid), cluster.applied),
         Some(Access::Paused(last)) if last == duid => {
@@ -289,13 +308,23 @@ fn claim(
         Some(Access::Only(last)) if last != duid && !is_in_use => {
             hand_over(cluster, &mut record, last, duid)
         }
-        _ if cluster.format < FORMAT_CONTENDERS || !is_others => return None,
+        _ if !records_contenders(cluster) || !is_others => return None,
         // Frontends do not see renewals, so they cannot tell that a lease has expired.
         _ if !is_in_use => record.shared.lease = None,
         _ if record.wait.is_none() => record.contender = Some(Box::new(duid)),
         _ => return None,
     }
     Some(record)
+}
+
+/// A claim for a line carries its relay data.
+fn is_claim_for_line(cluster: &Cluster, claim: &LeaseUpdate) -> bool {
+    cluster.format >= FORMAT_SUBSCRIBERS && claim.extra.is_some()
+}
+
+/// Whether a claim for a fixed lease that another interface had last is applied.
+fn records_contenders(cluster: &Cluster) -> bool {
+    cluster.format >= FORMAT_CONTENDERS
 }
 
 /// Starts moving a port reservation to its next client.
@@ -313,6 +342,7 @@ pub(crate) fn import_fixed(writer: &mut HostWriter<'_>, mut lease: Lease, out: &
     if held.is_some_and(|held| held.binding.duid != lease.binding.duid) {
         end_imported_fixed(writer, lease.prefix, out);
     }
+
     let Some(mut record) = writer.reservations.get(&lease.prefix).cloned() else {
         return;
     };
@@ -339,6 +369,7 @@ pub(crate) fn import_fixed(writer: &mut HostWriter<'_>, mut lease: Lease, out: &
         }
         None => lease.created = record.shared.since,
     }
+
     let is_open_port = record.is_port() && record.shared.access == Access::Open;
     if is_open_port || matches!(record.shared.access, Access::Only(_) | Access::Paused(_)) {
         record.allow(
@@ -347,6 +378,7 @@ pub(crate) fn import_fixed(writer: &mut HostWriter<'_>, mut lease: Lease, out: &
         );
     }
     record.assigned_since = record.assigned_since.or(Some(writer.cluster.applied));
+
     let lease = Arc::new(lease);
     record_lease_change(
         writer.sessions,
@@ -375,6 +407,7 @@ pub(crate) fn import_without_host(
         let record = ReservationRecord::new(prefix, lease.binding.link, applied);
         writer.reservations.put_silently(record);
     }
+
     import_fixed(writer, lease, out);
 
     let Some(mut record) = writer.reservations.get(&prefix).cloned() else {
@@ -399,6 +432,7 @@ pub(crate) fn end_imported_fixed(writer: &mut HostWriter<'_>, prefix: Prefix, ou
     let Some(old) = record.shared.lease.take() else {
         return;
     };
+
     let ended = Lease {
         state: LeaseState::PendingFree,
         epoch: Epoch::NONE,
@@ -425,6 +459,7 @@ pub(crate) fn force_free_fixed(
     let Some(mut record) = writer.reservations.get(&prefix).cloned() else {
         return false;
     };
+
     // Start the handover now, so that the override covers its wait too.
     if let (Some(next), Access::Only(last)) =
         (record.contender.take(), record.shared.access.clone())
@@ -432,9 +467,11 @@ pub(crate) fn force_free_fixed(
     {
         hand_over(writer.cluster, &mut record, last, *next);
     }
+
     if let Some(former) = record.wait.as_mut().and_then(|wait| wait.former.as_mut()) {
         former.is_overridden = true;
     }
+
     if let Some(lease) = record
         .shared
         .lease
@@ -455,8 +492,10 @@ pub(crate) fn force_free_fixed(
             &Arc::new(ended),
         );
         let lease = Arc::make_mut(lease);
-        (lease.state, lease.state_since) = (LeaseState::Released, writer.cluster.time);
+        lease.state = LeaseState::Released;
+        lease.state_since = writer.cluster.time;
     }
+
     let changes = writer.reservations.get(&prefix) != Some(&record);
     if changes {
         writer.reservations.put(record, out);
@@ -469,12 +508,15 @@ pub(crate) fn fixed_lease(cluster: &Cluster, reservation: &Reservation) -> Optio
     let mut lease = reservation.lease.clone()?;
     if lease.acked_until > ClusterTime::ZERO || lease.confirmation != reservation.confirmation {
         let lease = Arc::make_mut(&mut lease);
-        (lease.acked_until, lease.confirmation) = (ClusterTime::ZERO, reservation.confirmation);
+        lease.acked_until = ClusterTime::ZERO;
+        lease.confirmation = reservation.confirmation;
     }
+
     let expiry = fixed_lease_expiry(cluster, &lease);
     if lease.state == LeaseState::Active && expiry <= cluster.time {
         let lease = Arc::make_mut(&mut lease);
-        (lease.state, lease.state_since) = (LeaseState::Expired, expiry);
+        lease.state = LeaseState::Expired;
+        lease.state_since = expiry;
     }
     Some(lease)
 }
@@ -490,17 +532,19 @@ fn changed_by_others(lease: &Lease, epoch: Epoch) -> LogIndex {
 
 /// Whether only the lease's times differ. Plain renewals emit no event, because it would go to every frontend.
 fn is_plain_renewal(old: &Reservation, new: &Reservation) -> bool {
-    let is_same = |(old, new): (&Lease, &Lease)| {
-        (&old.binding, old.state, old.state_since, &old.extra)
-            == (&new.binding, new.state, new.state_since, &new.extra)
+    let (Some(old_lease), Some(new_lease)) = (&old.lease, &new.lease) else {
+        return false;
     };
-    (&old.access, old.bounds, old.confirmation) == (&new.access, new.bounds, new.confirmation)
+
+    let is_same_lease = old_lease.binding == new_lease.binding
+        && old_lease.state == new_lease.state
+        && old_lease.state_since == new_lease.state_since
+        && old_lease.extra == new_lease.extra;
+    is_same_lease
+        && old.access == new.access
+        && old.bounds == new.bounds
+        && old.confirmation == new.confirmation
         && old.holder == new.holder
-        && old
-            .lease
-            .as_deref()
-            .zip(new.lease.as_deref())
-            .is_some_and(is_same)
 }
 
 /// Makes reservations that overlap an imported pool lease wait for it, as if they had been added after it.
@@ -510,19 +554,9 @@ pub(crate) fn wait_for_imported(writer: &mut HostWriter<'_>, lease: &Lease, out:
         .overlapping(lease.prefix)
         .map(|record| record.shared.prefix)
         .collect();
+
     for prefix in reserved {
-        // A lease of another length does not replace the client's fixed lease, and may protect only a part of it.
-        // Nothing else would protect the rest of a lease that was imported without a host.
-        let fixed = writer.reservations.fixed_lease(prefix);
-        let never_had_host = writer
-            .reservations
-            .shared(prefix)
-            .is_some_and(|reserved| reserved.bounds == FixedBounds::ZERO);
-        let is_kept = writer.cluster.format >= FORMAT_IMPORT_KEEPS_FIXED
-            && prefix != lease.prefix
-            && fixed
-                .is_some_and(|fixed| never_had_host || fixed.binding.duid == lease.binding.duid);
-        if !is_kept {
+        if !outlasts_import(writer, prefix, lease) {
             end_imported_fixed(writer, prefix, out);
         }
 
@@ -533,4 +567,21 @@ pub(crate) fn wait_for_imported(writer: &mut HostWriter<'_>, lease: &Lease, out:
         record.shared.holder = None;
         writer.reservations.put(record, out);
     }
+}
+
+/// Whether the fixed lease at `prefix` stays although an overlapping pool lease is imported.
+///
+/// A lease of another length does not replace the client's fixed lease, and may protect only a part of
+/// it. Nothing else would protect the rest of a lease that was imported without a host.
+fn outlasts_import(writer: &HostWriter<'_>, prefix: Prefix, imported: &Lease) -> bool {
+    if writer.cluster.format < FORMAT_IMPORT_KEEPS_FIXED || prefix == imported.prefix {
+        return false;
+    }
+
+    let never_had_host = writer
+        .reservations
+        .shared(prefix)
+        .is_some_and(|reserved| reserved.bounds == FixedBounds::ZERO);
+    let fixed = writer.reservations.fixed_lease(prefix);
+    fixed.is_some_and(|fixed| never_had_host || fixed.binding.duid == imported.binding.duid)
 }

@@ -52,6 +52,8 @@ pub(super) fn claim(
     let cluster = obstacles.cluster;
     let link = update.binding.link;
     let claimant = Arc::new(Holder::new(&update.binding, update.extra.as_ref()));
+
+    // The first line that claims an open reservation gets it.
     let Some(holder) = last_holder(&record) else {
         record.shared.holder = Some(claimant);
         return (record.shared.access == Access::Open).then_some(record);
@@ -70,12 +72,14 @@ pub(super) fn claim(
         .is_some_and(|lease| cluster.time < fixed_lease_expiry(cluster, lease));
 
     match (&record.shared.access, is_holder) {
+        // The line reclaims a reservation that was about to pass to another.
         (Access::Paused(_), true) => {
             record.allow(Access::Only(holder.binding.duid.clone()), cluster.applied)
         }
         (Access::Open, false) if is_in_use => {
             record.contender = Some(Box::new(update.binding.duid.clone()))
         }
+        // The lease has ended. The claimant is next, once all sessions have stopped serving the holder.
         (Access::Open, false) => {
             record.stop(cluster).next_line = Some(claimant);
             record.allow(Access::Paused(holder.binding.duid.clone()), cluster.applied);
@@ -121,19 +125,23 @@ fn is_used_only_by(
         return false;
     }
 
-    let is_routers_own = |obstacle| {
+    obstacles.all(record, |obstacle| {
         // Any other obstacle may be a frontend that still serves the old line.
         let Obstacle::Lease(lease) = obstacle else {
             return false;
         };
         let extra = lease.extra.as_ref();
+        if !router.is_same_router(Identity::of(&lease.binding, extra)) {
+            return false;
+        }
+
+        // A pool lease may have passed to another router on its line, possibly without a report.
         let is_fixed = lease.pool == PoolId(0);
-        router.is_same_router(Identity::of(&lease.binding, extra))
-            && (is_fixed
-                || LeaseExtra::first_binding(extra) == 0
-                    && is_reported_up_to(cluster, sessions, pools, &lease, shared.since))
-    };
-    obstacles.all(record, is_routers_own)
+        let has_changed_hands = LeaseExtra::first_binding(extra) != 0;
+        is_fixed
+            || (!has_changed_hands
+                && is_reported_up_to(cluster, sessions, pools, &lease, shared.since))
+    })
 }
 
 /// The line to which a reservation is restricted when its wait ends. That is necessary only if lines behind several

@@ -5,7 +5,7 @@
 use crate::machine::outcome::NetworkRefusal;
 use crate::machine::tables::{Cluster, HostTable, ReservationTable};
 use leasehold_model::host::{Host, HostKey, HostName};
-use leasehold_model::network::Network;
+use leasehold_model::network::{Link, Network};
 use leasehold_proto::types::Prefix;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,6 +15,9 @@ pub type Renumbered = BTreeMap<HostName, Arc<Host>>;
 
 /// Maximum hosts listed when a network is refused.
 const CLASHES_MAX: usize = 20;
+
+/// The advice when a new network lacks something that a host needs.
+const UNDO: &str = "undo that change, or update the host first";
 
 /// Finds a host by name, in the store or the network file.
 pub(crate) fn host_named<'a>(
@@ -54,6 +57,7 @@ pub(super) fn find_clash(
         };
         format!("host `{}` in the {source}", other.name)
     };
+
     if let Some(other) = host
         .key
         .variants()
@@ -65,6 +69,7 @@ pub(super) fn find_clash(
             describe(other)
         ));
     }
+
     host.fixed
         .iter()
         .flat_map(|prefix| reservations.at(*prefix))
@@ -112,7 +117,26 @@ pub fn check_store_hosts(
     new: &Network,
     renumbered: &Renumbered,
 ) -> Result<(), NetworkRefusal> {
-    let has_class = |name: &String| new.classes.iter().any(|class| class.name == *name);
+    let keeps_classes = old.classes.iter().all(|class| has_class(new, &class.name));
+    if keeps_layout(old, new) && keeps_classes {
+        return Ok(());
+    }
+
+    let unchanged = hosts
+        .iter()
+        .filter(|host| host.answer().is_none() && !renumbered.contains_key(&host.name));
+    refuse(unchanged.filter_map(|host| {
+        let missing = missing_for(host, old, new)?;
+        Some(format!("host `{}` in the store needs {missing}", host.name))
+    }))
+}
+
+fn has_class(network: &Network, name: &str) -> bool {
+    network.classes.iter().any(|class| class.name == name)
+}
+
+/// Whether two networks have the same links and pools, as far as reservations are concerned.
+fn keeps_layout(old: &Network, new: &Network) -> bool {
     let keeps_links = old.links.iter().all(|link| {
         new.link_named(&link.name)
             .is_some_and(|new| new.prefixes == link.prefixes)
@@ -125,55 +149,47 @@ pub fn check_store_hosts(
             .map(|pool| (pool.geometry, pool.exclude, link(pool.link)))
             .collect()
     };
-    let keeps_layout =
-        keeps_links && old.links.len() == new.links.len() && layout(old) == layout(new);
-    if keeps_layout && old.classes.iter().all(|class| has_class(&class.name)) {
-        return Ok(());
+    keeps_links && old.links.len() == new.links.len() && layout(old) == layout(new)
+}
+
+/// Describes what a host needs that the new network lacks, and what to do about it.
+fn missing_for(host: &Host, old: &Network, new: &Network) -> Option<String> {
+    let classes = &host.settings().classes;
+    if let Some(class) = classes.iter().find(|name| !has_class(new, name)) {
+        return Some(format!("class `{class}`: {UNDO}"));
     }
-    let missing = |host: &Host| {
-        const UNDO: &str = "undo that change, or update the host first";
-        if let Some(class) = host.settings().classes.iter().find(|name| !has_class(name)) {
-            return Some(format!("class `{class}`: {UNDO}"));
-        }
-        let conflict = |link| {
-            host.fixed.iter().find_map(|prefix| {
-                let reason = new.reservation_error(link, *prefix)?;
-                Some(format!(
-                    "{prefix}, which in the new configuration {reason}: {UNDO}"
-                ))
-            })
-        };
-        let name = host.key.link();
-        if name.is_empty() {
-            return conflict(None);
-        }
-        let Some(link) = new.link_named(name) else {
-            return Some(format!("link `{name}`: {UNDO}"));
-        };
-        if let Some(off) = host.fixed.iter().find(|prefix| link.is_off_link(**prefix)) {
-            let on_link = old
-                .link_named(name)
-                .and_then(|link| link.prefixes.iter().find(|p| p.contains(*off)));
-            let suffix =
-                Prefix::address(off.bits() - on_link.map_or(off.bits() >> 64 << 64, |p| p.bits()));
-            return Some(format!(
-                "a prefix on link `{name}` that contains {off}: to renumber, first change the host's address \
-                 to the suffix {suffix}, which follows the link; or apply both prefixes, update the host, \
-                 and then remove the old prefix"
-            ));
-        }
-        conflict(Some(link))
+
+    let name = host.key.link();
+    if name.is_empty() {
+        return disallowed_address(host, new, None);
+    }
+    let Some(link) = new.link_named(name) else {
+        return Some(format!("link `{name}`: {UNDO}"));
     };
-    let unchanged = hosts
-        .iter()
-        .filter(|host| host.answer().is_none() && !renumbered.contains_key(&host.name));
-    refuse(unchanged.filter_map(|host| {
+
+    if let Some(off) = host.fixed.iter().find(|prefix| link.is_off_link(**prefix)) {
+        let on_link = old
+            .link_named(name)
+            .and_then(|link| link.prefixes.iter().find(|p| p.contains(*off)));
+        let suffix =
+            Prefix::address(off.bits() - on_link.map_or(off.bits() >> 64 << 64, |p| p.bits()));
+        return Some(format!(
+            "a prefix on link `{name}` that contains {off}: to renumber, first change the host's address \
+             to the suffix {suffix}, which follows the link; or apply both prefixes, update the host, \
+             and then remove the old prefix"
+        ));
+    }
+    disallowed_address(host, new, Some(link))
+}
+
+/// Describes the first of a host's addresses that the new network does not allow it to reserve.
+fn disallowed_address(host: &Host, new: &Network, link: Option<&Link>) -> Option<String> {
+    host.fixed.iter().find_map(|prefix| {
+        let reason = new.reservation_error(link, *prefix)?;
         Some(format!(
-            "host `{}` in the store needs {}",
-            host.name,
-            missing(host)?
+            "{prefix}, which in the new configuration {reason}: {UNDO}"
         ))
-    }))
+    })
 }
 
 pub(super) fn refuse(reasons: impl Iterator<Item = String>) -> Result<(), NetworkRefusal> {

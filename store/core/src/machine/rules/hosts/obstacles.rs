@@ -41,6 +41,20 @@ fn session_obstacle(session: &Session) -> Obstacle<'_> {
     }
 }
 
+/// R10: always true, except in a sabotage test.
+fn waits_before_starting() -> bool {
+    !is_off(Mechanism::ReservationBegins)
+}
+
+/// The fixed leases that must run out before a reservation ends or changes clients.
+fn awaited_leases(wait: &Wait) -> Option<FormerLeases> {
+    if is_off(Mechanism::ReservationEnds) {
+        None
+    } else {
+        wait.former
+    }
+}
+
 /// Finds what reservations wait for.
 #[derive(Clone, Copy)]
 pub(crate) struct Obstacles<'a> {
@@ -96,6 +110,7 @@ impl<'a> Obstacles<'a> {
     ) -> ControlFlow<B> {
         let prefix = record.shared.prefix;
         self.visit_fixed_promises(record, found)?;
+
         let is_ending = record.shared.host.is_none();
         if is_ending {
             // Wait for active pool leases whose clients have been assigned a replacement. If a delayed Renew could
@@ -109,7 +124,7 @@ impl<'a> Obstacles<'a> {
                 }
             }
         } else if let Some(wait) = &record.wait
-            && !is_off(Mechanism::ReservationBegins)
+            && waits_before_starting()
         {
             if let Some(since) = wait.taken_from_pools {
                 for lease in self.pool_leases(prefix) {
@@ -128,6 +143,7 @@ impl<'a> Obstacles<'a> {
                 }
             }
         }
+
         if record.contender.is_some()
             && let Some(lease) = &record.shared.lease
         {
@@ -169,6 +185,7 @@ impl<'a> Obstacles<'a> {
             .filter(|state| state.is_unsettled())
             .map(|state| state.pool.id)
             .collect();
+
         for id in active.chain(former) {
             let Some(pool) = self.pools.get(&id) else {
                 continue;
@@ -200,10 +217,10 @@ impl<'a> Obstacles<'a> {
         let Some(wait) = &record.wait else {
             return ControlFlow::Continue(());
         };
-        let (first, last) = (
-            record.shared.prefix.bits(),
-            record.shared.prefix.last_bits(),
-        );
+
+        // R11: a lost cluster may have promised the address to anyone.
+        let first = record.shared.prefix.bits();
+        let last = record.shared.prefix.last_bits();
         if self.cluster.data_loss.holds(first, last) {
             found(Obstacle::Restore, ClusterTime::NEVER)?;
         }
@@ -213,12 +230,11 @@ impl<'a> Obstacles<'a> {
                 self.cluster.old_promises_end((first, last)),
             )?;
         }
-        let Some(former) = wait.former else {
+
+        let Some(former) = awaited_leases(wait) else {
             return ControlFlow::Continue(());
         };
-        if is_off(Mechanism::ReservationEnds) {
-            return ControlFlow::Continue(());
-        }
+
         if let Some(lease) = &record.shared.lease {
             let until = if lease.created < record.shared.since {
                 fixed_lease_expiry(self.cluster, lease)
@@ -232,6 +248,7 @@ impl<'a> Obstacles<'a> {
                 found(Obstacle::Lease(Arc::clone(lease)), until)?;
             }
         }
+
         for session in self.sessions.values() {
             if !self.may_have_assigned(session, record, former) {
                 continue;
@@ -272,6 +289,7 @@ impl<'a> Obstacles<'a> {
             && cluster.is_closed_by_old_cluster(prefix.bits(), prefix.last_bits())
     }
 
+    /// Whether a session may have an unreported promise to the client that is losing a reservation.
     fn may_have_assigned(
         self,
         session: &Session,
@@ -287,6 +305,7 @@ impl<'a> Obstacles<'a> {
         if has_reported_all || stopped_before || is_overridden {
             return false;
         }
+
         if let Some(link) = former.link
             && link != ANY_LINK
             && let Some(network) = &self.cluster.network

@@ -16,23 +16,15 @@ pub(crate) fn plan(
     old: Option<&Network>,
     new: &Network,
 ) -> Result<Renumbered, NetworkRefusal> {
-    let resolve = |network: &Network, host: &Host, suffix: Prefix| {
-        Some(network.resolve_suffix(network.link_named(host.key.link())?, suffix))
-    };
-    let moves = |host: &&Arc<Host>| {
-        let mut suffixes = host.settings().suffixes.iter();
-        suffixes.any(|suffix| {
-            old.and_then(|old| resolve(old, host, *suffix)) != resolve(new, host, *suffix)
-        })
-    };
     let moving: Vec<v1::Host> = hosts
         .with_suffixes()
-        .filter(moves)
+        .filter(|host| moves(host, old, new))
         .map(|host| host.as_ref().into())
         .collect();
     if moving.is_empty() {
         return Ok(Renumbered::new());
     }
+
     let checked = new.check_hosts(&moving);
     refuse(moving.iter().zip(&checked).filter_map(|(raw, checked)| {
         Some(format!(
@@ -41,11 +33,32 @@ pub(crate) fn plan(
             join_errors(checked.as_ref().err()?)
         ))
     }))?;
+
     let renumbered: Renumbered = checked
         .into_iter()
         .flatten()
         .map(|host| (host.name.clone(), Arc::new(host)))
         .collect();
+
+    check_overlaps(hosts, &renumbered, new)?;
+    Ok(renumbered)
+}
+
+/// Whether one of a host's suffixes stands for another address in the new network.
+fn moves(host: &Host, old: Option<&Network>, new: &Network) -> bool {
+    let resolve = |network: &Network, suffix: Prefix| {
+        Some(network.resolve_suffix(network.link_named(host.key.link())?, suffix))
+    };
+    let mut suffixes = host.settings().suffixes.iter();
+    suffixes.any(|suffix| old.and_then(|old| resolve(old, *suffix)) != resolve(new, *suffix))
+}
+
+/// Refuses a network in which two hosts would overlap after renumbering.
+fn check_overlaps(
+    hosts: &HostTable,
+    renumbered: &Renumbered,
+    new: &Network,
+) -> Result<(), NetworkRefusal> {
     let all = hosts
         .values()
         .filter(|host| host.answer().is_none())
@@ -55,6 +68,7 @@ pub(crate) fn plan(
         .flat_map(|host| host.fixed.iter().map(|prefix| (*prefix, &host.name)))
         .collect();
     reserved.sort_unstable();
+
     let overlapping = reserved
         .iter()
         .zip(reserved.iter().skip(1))
@@ -63,11 +77,10 @@ pub(crate) fn plan(
         format!(
             "{prefix} would be reserved for both host `{one}` and host `{other}`: change one of them first"
         )
-    }))?;
-    Ok(renumbered)
+    }))
 }
 
-/// The hosts that move although their suffixes are unchanged, before and after.
+/// The hosts that move although their suffixes are unchanged, each as `[before, after]`.
 pub(crate) fn preview(hosts: &HostTable, old: &Network, new: &Network) -> Vec<[Arc<Host>; 2]> {
     let stored = plan(hosts, Some(old), new).unwrap_or_default();
     let moved = stored.values().chain(&new.hosts).filter_map(|after| {

@@ -12,10 +12,10 @@ use leasehold_proto::v1::{self, HostChange, HostRefusal, HostResult};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// By position in [`names`].
+/// The refused items, by their position in [`names`].
 type Refusals = BTreeMap<usize, HostResult>;
 
-/// In the order of the results.
+/// The names of the hosts to put, then those to remove. The results have the same order.
 fn names(change: &v1::ReplaceHosts) -> impl Iterator<Item = &String> {
     change
         .put
@@ -42,12 +42,14 @@ pub(crate) fn replace_hosts(
         if let Some(old) = &old {
             withdraw(writer, old, by_key.get(&old.key).copied(), out);
         }
-        results.push(result(Ok(match (old, hosts.get(at)) {
+
+        let change = match (old, hosts.get(at)) {
             (_, None) => HostChange::Removed,
             (None, _) => HostChange::Added,
             (Some(old), Some(new)) if *old == *new => HostChange::Unchanged,
             _ => HostChange::Changed,
-        })));
+        };
+        results.push(result(Ok(change)));
     }
 
     for host in hosts {
@@ -111,6 +113,7 @@ fn check(writer: &HostWriter<'_>, change: &v1::ReplaceHosts) -> Result<Vec<Host>
             earlier.add(host);
         }
     }
+
     if refused.is_empty() {
         Ok(hosts)
     } else {

@@ -4,6 +4,7 @@ use super::lines;
 use super::obstacles::{Obstacle, Obstacles};
 use crate::machine::format::FORMAT_SUBSCRIBERS;
 use crate::machine::outcome::Applied;
+use crate::machine::rules::membership::leases_belong_to_lines;
 use crate::machine::tables::{
     ANY_LINK, Activity, Cluster, HostTable, LeaseTable, PoolTable, RangeTable, ReservationRecord,
     ReservationTable, SessionTable,
@@ -37,6 +38,7 @@ impl HostWriter<'_> {
             None if host.is_roaming() => ANY_LINK,
             None => return,
         };
+
         for &prefix in &host.fixed {
             let old = self.reservations.get(&prefix);
             let mut record = old
@@ -44,6 +46,7 @@ impl HostWriter<'_> {
                 .unwrap_or_else(|| ReservationRecord::new(prefix, link, self.cluster.applied));
             record.link = link;
             record.set_by_line(network.is_identified_by_line(host), self.cluster.applied);
+
             let shared = &mut record.shared;
             shared.host = Some(host.key.clone());
             shared.bounds = shared.bounds.at_least(
@@ -51,6 +54,7 @@ impl HostWriter<'_> {
                     .fixed_terms(host, link, prefix, LifetimeHint::default())
                     .bounds,
             );
+
             let record = self.try_advance(&record).unwrap_or(record);
             if old != Some(&record) {
                 self.reservations.put(record, out);
@@ -79,24 +83,25 @@ impl HostWriter<'_> {
         if self.cluster.restoring {
             return;
         }
+
         if has_changes {
             self.reservations.request_round(self.cluster.time);
         }
         let Some(prefixes) = self.reservations.next_scan(self.cluster.time) else {
             return;
         };
+
         for &prefix in &prefixes {
             let Some(record) = self.reservations.get(&prefix) else {
                 out.record_violation("a waiting reservation is missing");
                 continue;
             };
+
             let obstacle = self.obstacles().first_clears_at(record);
             if obstacle.is_none() && record.shared.host.is_none() {
-                if record
-                    .wait
-                    .as_ref()
-                    .is_some_and(|wait| wait.taken_from_pools.is_none())
-                {
+                // Without `taken_from_pools`, the reservation had started before it ended.
+                let wait = record.wait.as_ref();
+                if wait.is_some_and(|wait| wait.taken_from_pools.is_none()) {
                     self.forbid_adoption(prefix);
                 }
                 self.reservations.remove(prefix, out);
@@ -110,6 +115,7 @@ impl HostWriter<'_> {
             } else if let Some(record) = self.try_advance(record) {
                 self.reservations.put(record, out);
             }
+
             if let Some(until) = obstacle.filter(|until| *until > self.cluster.time) {
                 self.reservations.request_round(until);
             }
@@ -152,6 +158,7 @@ impl HostWriter<'_> {
         if is_ending {
             return None;
         }
+
         if self.obstacles().first_clears_at(record).is_some() {
             // The current client need not wait for its own lease. Frontends check that it matches the host's key.
             if record.shared.access != Access::Nobody {
@@ -160,17 +167,14 @@ impl HostWriter<'_> {
             let client = self
                 .current_client(record)
                 .or_else(|| self.sole_blocking_client(record))?;
+
             let mut record = record.clone();
             record.allow(Access::Only(client.duid), self.cluster.applied);
             record.shared.holder = client.line;
             return Some(record);
         }
 
-        let holder = if self.cluster.format >= FORMAT_SUBSCRIBERS {
-            lines::holder_after_wait(self.cluster, self.hosts, record)
-        } else {
-            None
-        };
+        let holder = self.holder_after_wait(record);
         let mut record = ReservationRecord {
             wait: None,
             ..record.clone()
@@ -179,6 +183,7 @@ impl HostWriter<'_> {
         if !matches!(record.shared.access, Access::Only(_)) {
             record.assigned_since = None;
         }
+
         let access = match (&record.shared.access, &wait.claimed_by) {
             (Access::Only(duid), _) | (_, Some(duid)) if record.is_port() => {
                 Access::Only(duid.clone())
@@ -186,6 +191,8 @@ impl HostWriter<'_> {
             _ => Access::Open,
         };
         record.allow(access, self.cluster.applied);
+
+        // A lease from before the wait has run out by now.
         let shared = &mut record.shared;
         if shared
             .lease
@@ -195,6 +202,14 @@ impl HostWriter<'_> {
             shared.lease = None;
         }
         Some(record)
+    }
+
+    /// The line to which a reservation is restricted when its wait ends, if any.
+    fn holder_after_wait(&self, record: &ReservationRecord) -> Option<Arc<Holder>> {
+        if self.cluster.format < FORMAT_SUBSCRIBERS {
+            return None;
+        }
+        lines::holder_after_wait(self.cluster, self.hosts, record)
     }
 
     /// The client that holds everything a reservation waits for, if there is one. This happens when its prefix is made
@@ -236,8 +251,7 @@ impl HostWriter<'_> {
 
     /// The client of a pool lease, if it certainly holds it.
     fn client_of(&self, lease: &Lease) -> Option<CurrentClient> {
-        let is_by_line = self.cluster.format >= FORMAT_SUBSCRIBERS
-            && self.cluster.identify_by(lease.binding.link).is_some();
+        let is_by_line = leases_belong_to_lines(self.cluster, lease.binding.link);
 
         // After one router's Release, the lease is kept for the others on its line.
         let is_kept_for_line = is_by_line

@@ -14,6 +14,7 @@ use super::promise::{LeasePool, fresh_lease, is_same_assignment, promise_existin
 use super::writer::LeaseWriter;
 use crate::machine::format::{FORMAT_LINES, FORMAT_SUBSCRIBERS};
 use crate::machine::outcome::{Applied, Audience};
+use crate::machine::rules::membership::leases_belong_to_lines;
 use crate::machine::rules::ranges::selection::held_by_others;
 use crate::machine::tables::{
     Cluster, LeaseTable, PoolTable, RangeTable, RangeUse, ReservationTable,
@@ -47,7 +48,7 @@ pub(super) fn adopt(
     out: &mut Applied,
 ) -> Result<(), UpdateRefusal> {
     match record {
-        _ if is_off(Mechanism::AdoptionConditions) => {}
+        _ if adopts_every_claim() => {}
         // It may be a fixed lease that the requesting frontend has not seen.
         _ if writer.reservations.at(update.prefix).next().is_some() => {
             return Err(UpdateRefusal::NotAdopted);
@@ -78,15 +79,16 @@ pub(super) fn adopt(
                 && record.state != LeaseState::Free =>
         {
             let mut update = update.clone();
-            // The partner's claim may have started a new assignment, which the first binding in this one predates.
-            if writer.cluster.format >= FORMAT_SUBSCRIBERS && update.binding == record.binding {
+            // The claim's first binding may belong to an older assignment, because the partner's
+            // claim may have started a new one since.
+            if has_same_binding(writer.cluster, record, &update) {
                 update.extra = LeaseExtra::with_first_binding(update.extra, 0);
             }
             return promise_existing(writer, epoch, &update, record, home, out);
         }
         // The owner of a range may have reassigned a free address without reporting that yet, so only it can return one.
         Some(record)
-            if writer.cluster.format >= FORMAT_LINES
+            if returns_free_leases(writer.cluster)
                 && is_same_assignment(writer.cluster, record, update)
                 && is_unowned(writer, update) =>
         {
@@ -97,12 +99,13 @@ pub(super) fn adopt(
         }
         // Nothing shows on which line an unrecorded lease was assigned. Its router may have moved, and the range's owner
         // may have passed the lease to the old line's next router.
-        None if leases_belong_to_lines(writer.cluster, update) => {
+        None if leases_belong_to_lines(writer.cluster, update.binding.link) => {
             return Err(UpdateRefusal::NotAdopted);
         }
         None if may_have_been_promised(writer.pools, writer.ranges, epoch, update) => {}
         Some(_) | None => return Err(UpdateRefusal::NotAdopted),
     }
+
     let mut lease = fresh_lease(writer, epoch, update, home);
     // The session that originally assigned the lease may have been superseded since, but still knows it (R2).
     lease.created = LogIndex(0);
@@ -110,8 +113,19 @@ pub(super) fn adopt(
     Ok(())
 }
 
-fn leases_belong_to_lines(cluster: &Cluster, claim: &LeaseUpdate) -> bool {
-    cluster.format >= FORMAT_SUBSCRIBERS && cluster.identify_by(claim.binding.link).is_some()
+/// Always false, except in a sabotage test.
+fn adopts_every_claim() -> bool {
+    is_off(Mechanism::AdoptionConditions)
+}
+
+/// Whether a client can get its free lease back from the store.
+fn returns_free_leases(cluster: &Cluster) -> bool {
+    cluster.format >= FORMAT_LINES
+}
+
+/// Whether a claim is for the recorded binding itself, rather than for another on its line.
+fn has_same_binding(cluster: &Cluster, record: &Lease, claim: &LeaseUpdate) -> bool {
+    cluster.format >= FORMAT_SUBSCRIBERS && claim.binding == record.binding
 }
 
 fn is_of_other_line(cluster: &Cluster, record: &Lease, claim: &LeaseUpdate) -> bool {
@@ -133,6 +147,7 @@ fn put_adopted(
     writer.registrar().end_registrations_in(&lease, out);
     writer.put(lease);
     writer.activity.counters.adopted += 1;
+
     // The adopting session receives the record before its batch outcome.
     writer.emit_lease(update, Audience::Relationship(home.relationship), out);
 }
@@ -156,6 +171,7 @@ fn is_unowned(writer: &LeaseWriter<'_>, update: &LeaseUpdate) -> bool {
         extra: None,
         requester: Epoch::NONE,
     };
+
     promiser_of(cluster, pools, ranges, leases, reservations, &inquiry) == Promiser::Nobody
         || is_off(Mechanism::ReturnNeedsOwner)
 }
@@ -182,6 +198,7 @@ pub(crate) fn promiser_of(
     if reservations.at(inquiry.prefix).next().is_some() {
         return Promiser::Unknown;
     }
+
     if let Some(lease) = leases
         .get(&inquiry.prefix)
         .filter(|l| l.state != LeaseState::Free)
@@ -194,6 +211,7 @@ pub(crate) fn promiser_of(
             Promiser::Nobody
         };
     }
+
     let range = pool
         .pool
         .range_of(inquiry.prefix)
@@ -202,7 +220,8 @@ pub(crate) fn promiser_of(
         Some(RangeUse::Closed(_)) => Promiser::Unknown,
         Some(RangeUse::Granted(owner)) => Promiser::Owner(owner),
         Some(RangeUse::Free | RangeUse::Skipped) | None => {
-            let (first, last) = (inquiry.prefix.bits(), inquiry.prefix.last_bits());
+            let first = inquiry.prefix.bits();
+            let last = inquiry.prefix.last_bits();
             let mut budget = SCAN_MAX;
             let is_held = held_by_others(
                 pools,
@@ -213,6 +232,7 @@ pub(crate) fn promiser_of(
                 last,
                 &mut budget,
             ) || cluster.data_loss.holds(first, last);
+
             if is_held || cluster.old_promises_may_hold_at(inquiry.prefix) {
                 Promiser::Unknown
             } else {

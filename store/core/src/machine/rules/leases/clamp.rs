@@ -51,44 +51,41 @@ pub(super) fn clamp_times(
     let session = sessions.get(&epoch)?;
     let assignment = record.filter(|record| is_same_assignment(cluster, record, update));
     let acked_until = assignment.map_or(ClusterTime::ZERO, |r| r.acked_until);
+
+    // The latest time at which the session can have made the promise.
     let deadline =
         session.extended_at + pool.autonomy_max + cluster.timing().margin(pool.autonomy_max);
     let longest = assignment.map_or(pool.valid_max, |r| r.valid.max(pool.valid_max));
     let furthest = cluster.time + longest.as_duration().saturating_mul(LIFETIMES_AHEAD);
     let latest = cluster.time.max(deadline).max(acked_until.min(furthest));
+
     // An imported lease may last longer than any promise, and frontends repeat its end.
     let recorded = assignment.map_or(ClusterTime::ZERO, |r| r.valid_until);
     let valid_until = update.valid_until.min(recorded.max(latest + pool.mclt_max));
     let valid = update.valid.min(longest);
     let preferred = update.preferred.min(valid);
+
     // T1 is part of the preferred lifetime, so the valid lifetime is an upper bound for it.
     let ack_until = update
         .ack_until
         .min(latest.after_lifetime(longest).after_lifetime(longest));
     let client_last_contact = update.client_last_contact.min(latest);
-    let within_limits = (
+
+    let within_limits = valid_until == update.valid_until
+        && valid == update.valid
+        && preferred == update.preferred
+        && ack_until == update.ack_until
+        && client_last_contact == update.client_last_contact;
+    if within_limits {
+        return None;
+    }
+
+    Some(LeaseUpdate {
         valid_until,
         valid,
         preferred,
         ack_until,
         client_last_contact,
-    ) == (
-        update.valid_until,
-        update.valid,
-        update.preferred,
-        update.ack_until,
-        update.client_last_contact,
-    );
-    let clamped = || {
-        let update = update.clone();
-        LeaseUpdate {
-            valid_until,
-            valid,
-            preferred,
-            ack_until,
-            client_last_contact,
-            ..update
-        }
-    };
-    (!within_limits).then(clamped)
+        ..update.clone()
+    })
 }

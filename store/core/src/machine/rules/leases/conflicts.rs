@@ -127,22 +127,18 @@ pub(super) fn record_two_addresses(
     lease: &Lease,
     out: &mut Applied,
 ) {
-    let is_offered = |lease: &Lease| {
-        let mut pools = writer
-            .pools
-            .compatible(lease.binding.link, lease.binding.kind);
-        writer.cluster.format < FORMAT_LEASES_FOLLOW || pools.any(|pool| pool.offers(lease.prefix))
-    };
     // Routers on different lines may have the same DUID.
     if writer.cluster.identify_by(lease.binding.link).is_some() {
         return;
     }
+
     let earlier = writer
         .leases
         .active_of_binding(&lease.binding)
         .filter(|l| l.confirmation.is_confirmed())
-        .find(|l| l.prefix != lease.prefix && l.epoch != epoch && is_offered(l))
+        .find(|l| l.prefix != lease.prefix && l.epoch != epoch && is_still_offered(writer, l))
         .map(|l| l.prefix);
+
     if let Some(earlier) = earlier {
         let kind = ConflictKind::TwoAddresses { earlier };
         record_conflict(
@@ -154,6 +150,14 @@ pub(super) fn record_two_addresses(
             out,
         );
     }
+}
+
+/// Whether a pool still offers a lease's address. If not, its client needs a second one.
+fn is_still_offered(writer: &LeaseWriter<'_>, lease: &Lease) -> bool {
+    let mut pools = writer
+        .pools
+        .compatible(lease.binding.link, lease.binding.kind);
+    writer.cluster.format < FORMAT_LEASES_FOLLOW || pools.any(|pool| pool.offers(lease.prefix))
 }
 
 fn record_conflict(
@@ -168,11 +172,13 @@ fn record_conflict(
         out.record_violation("the session that caused a conflict is missing");
         return;
     };
+
     match kind {
         ConflictKind::TwoClients { .. } => writer.activity.counters.conflicts_two_clients += 1,
         ConflictKind::TwoAddresses { .. } => writer.activity.counters.conflicts_two_addresses += 1,
         ConflictKind::Disputed { .. } => {}
     }
+
     let number = writer
         .leases
         .conflicts
@@ -186,6 +192,7 @@ fn record_conflict(
         epoch,
         kind,
     };
+
     writer.leases.conflicts.insert(number, conflict);
     if writer.leases.conflicts.len() > CONFLICTS_MAX
         && let Some(oldest) = writer.leases.conflicts.keys().next().copied()

@@ -7,13 +7,14 @@ use crate::machine::format::{
 };
 use crate::machine::outcome::{Applied, Audience};
 use crate::machine::rules::changes::record_replacement;
-use crate::machine::rules::membership::left_at;
+use crate::machine::rules::membership::{leases_belong_to_lines, left_at};
 use crate::machine::tables::{Cluster, PoolState, PoolTable};
 use leasehold_model::identity::Identity;
 use leasehold_model::session::UpdateRefusal;
 use leasehold_proto::lease::{Confirmation, Lease, LeaseExtra, LeaseState, LeaseUpdate};
 use leasehold_proto::lifetimes::expires_at;
 use leasehold_proto::sabotage::{Mechanism, is_off};
+use leasehold_proto::time::ClusterTime;
 use leasehold_proto::types::{Epoch, LogIndex, PoolId, RelationshipId};
 
 /// A lease's current pool, which differs from the update's if the session has not seen a configuration change yet.
@@ -37,13 +38,18 @@ impl LeasePool {
 /// Whether an update matches the recorded client, or another on its line, and the pool. The lease may have migrated to
 /// another pool since the session saw it.
 pub(crate) fn is_same_assignment(cluster: &Cluster, record: &Lease, update: &LeaseUpdate) -> bool {
-    let [recorded, reported] =
-        [&record.extra, &update.extra].map(|extra| LeaseExtra::first_binding(extra.as_ref()));
+    let recorded = LeaseExtra::first_binding(record.extra.as_ref());
+    let reported = LeaseExtra::first_binding(update.extra.as_ref());
     let is_same_client = record
         .binding
         .shares_assignment(recorded, &update.binding, reported)
         || is_on_same_line(cluster, record, update);
-    is_same_client && (record.pool == update.pool || cluster.format >= FORMAT_LEASES_FOLLOW)
+    is_same_client && (record.pool == update.pool || leases_follow_addresses(cluster))
+}
+
+/// Whether a lease migrates to the pool that covers its address after a configuration change.
+pub(super) fn leases_follow_addresses(cluster: &Cluster) -> bool {
+    cluster.format >= FORMAT_LEASES_FOLLOW
 }
 
 /// A lease that was adopted in format 5 lacks the first binding, so only its line connects it with the original frontend's
@@ -53,8 +59,7 @@ fn is_on_same_line(cluster: &Cluster, record: &Lease, update: &LeaseUpdate) -> b
     let recorded = Identity::of(&record.binding, record.extra.as_ref());
     let reported = Identity::of(&update.binding, update.extra.as_ref());
 
-    cluster.format >= FORMAT_SUBSCRIBERS
-        && setting.is_some()
+    leases_belong_to_lines(cluster, record.binding.link)
         && record.binding.link == update.binding.link
         && reported.is_same_subscriber(recorded, setting)
 }
@@ -91,12 +96,21 @@ fn owns_range(writer: &LeaseWriter<'_>, epoch: Epoch, update: &LeaseUpdate) -> b
             .and_then(|range| writer.ranges.get(&range));
         range.is_some_and(|range| range.owner() == Some(epoch))
     };
+
     writer.pools.get(&update.pool).is_some_and(owns)
-        || writer.cluster.format >= FORMAT_LEASES_FOLLOW
+        || leases_follow_addresses(writer.cluster)
             && writer
                 .pools
                 .compatible(update.binding.link, update.binding.kind)
                 .any(owns)
+}
+
+/// Whether a session may assign an address: it owns the range (R1), and no reservation is in the way
+/// (R10).
+fn may_assign(writer: &LeaseWriter<'_>, epoch: Epoch, update: &LeaseUpdate) -> bool {
+    let is_granted =
+        owns_range(writer, epoch, update) && !writer.reservations.blocks(update.prefix);
+    is_granted || is_off(Mechanism::StoreFence)
 }
 
 pub(super) fn create(
@@ -106,11 +120,10 @@ pub(super) fn create(
     home: LeasePool,
     out: &mut Applied,
 ) -> Result<(), UpdateRefusal> {
-    let is_granted =
-        owns_range(writer, epoch, update) && !writer.reservations.blocks(update.prefix);
-    if !is_granted && !is_off(Mechanism::StoreFence) {
+    if !may_assign(writer, epoch, update) {
         return Err(UpdateRefusal::NotGranted);
     }
+
     let lease = fresh_lease(writer, epoch, update, home);
     record_two_addresses(writer, epoch, &lease, out);
     writer.registrar().end_registrations_in(&lease, out);
@@ -126,6 +139,7 @@ fn creation_index(writer: &LeaseWriter<'_>, epoch: Epoch, home: LeasePool) -> Lo
     let Some(session) = writer.sessions.get(&epoch) else {
         return writer.cluster.applied;
     };
+
     let superseded = session.superseded_by.map(|_| session.superseded_index);
     let left = left_at(writer.cluster, writer.sessions, home.relationship, session);
     superseded
@@ -174,12 +188,12 @@ pub(super) fn promise_existing(
     if record.state == LeaseState::Free {
         return create(writer, epoch, update, home, out);
     }
+
     let is_other = !is_same_assignment(writer.cluster, record, update);
-    if is_other && !is_off(Mechanism::FirstCommitWins) {
-        // Raising a pool's durations lifts the fence of a session that had fully expired, but not its old promises.
-        let had_ended = expires_at(update.valid_until, update.valid, &writer.cluster.timing())
-            <= record.state_since;
-        if had_ended && writer.cluster.format >= FORMAT_ENDED_PROMISES {
+    if is_other && first_commit_wins() {
+        // Raising a pool's durations lets a session that had fully expired report again. Its old
+        // promises have still run out, so they are no conflict.
+        if had_ended_before(writer.cluster, update, record) {
             return Err(UpdateRefusal::Fenced);
         }
 
@@ -189,6 +203,7 @@ pub(super) fn promise_existing(
         }
         return Err(UpdateRefusal::OtherClient);
     }
+
     if is_on_two_lines(writer, epoch, update, record) {
         record_two_clients(writer, epoch, update, record, out);
     }
@@ -198,6 +213,8 @@ pub(super) fn promise_existing(
     } else {
         acknowledge(writer.cluster, record, update)
     };
+
+    // The lease has passed to another router on its line.
     if !is_other && lease.binding != record.binding {
         lease.state_since = writer.cluster.time;
         record_replacement(
@@ -208,6 +225,7 @@ pub(super) fn promise_existing(
             epoch,
         );
     }
+
     let migrates = lease.pool != home.pool;
     let mut former_relationship = None;
     if migrates {
@@ -218,6 +236,7 @@ pub(super) fn promise_existing(
         lease = lease_in_pool(writer.pools, home.pool, &lease);
     }
     stamp(writer.cluster, &mut lease, epoch);
+
     // Only some ended leases become active again. A declined address stays in quarantine, whatever the client's
     // other partner promised meanwhile.
     let revived = record.state.is_revivable();
@@ -226,13 +245,14 @@ pub(super) fn promise_existing(
         lease.state_since = writer.cluster.time;
         writer.activity.counters.reactivated += 1;
     }
+
     // The quarantine ended before this promise was reported. The address must not be freed while the promise is
     // valid.
-    let requarantined =
-        record.state == LeaseState::Reset && writer.cluster.format >= FORMAT_QUARANTINE_RESUMES;
+    let requarantined = resumes_quarantine(writer.cluster, record);
     if requarantined {
         lease.state = LeaseState::Abandoned;
     }
+
     writer.put(lease);
     // Include the sender if it revived the record, because its stream has already reported the lease as ended.
     writer.emit_lease(
@@ -240,6 +260,7 @@ pub(super) fn promise_existing(
         home.audience(epoch, revived || requarantined || migrates),
         out,
     );
+
     if let Some(former) = former_relationship
         && former != home.relationship
     {
@@ -248,25 +269,49 @@ pub(super) fn promise_existing(
     Ok(())
 }
 
+/// R8: always true, except in a sabotage test.
+fn first_commit_wins() -> bool {
+    !is_off(Mechanism::FirstCommitWins)
+}
+
+/// Whether a promise had run out before its address's record entered its current state.
+fn had_ended_before(cluster: &Cluster, update: &LeaseUpdate, record: &Lease) -> bool {
+    cluster.format >= FORMAT_ENDED_PROMISES
+        && expires_at(update.valid_until, update.valid, &cluster.timing()) <= record.state_since
+}
+
+/// Whether a promise puts an address whose quarantine has ended back into it.
+fn resumes_quarantine(cluster: &Cluster, record: &Lease) -> bool {
+    record.state == LeaseState::Reset && cluster.format >= FORMAT_QUARANTINE_RESUMES
+}
+
+/// R2: the later of two times, because a late or shorter update must not hide a longer promise.
+fn merge_times(recorded: ClusterTime, reported: ClusterTime) -> ClusterTime {
+    if is_off(Mechanism::MaxMerge) {
+        reported
+    } else {
+        recorded.max(reported)
+    }
+}
+
 /// The store's part of R3: within one assignment, `acked_until` and the expiry never decrease (R2).
 fn acknowledge(cluster: &Cluster, record: &Lease, update: &LeaseUpdate) -> Lease {
     let mut lease = record.clone();
     // A frontend extends an unconfirmed lease only for a renewal that confirms it (R11).
     lease.confirmation = Confirmation::Confirmed;
-    let lowers = is_off(Mechanism::MaxMerge);
-    if lowers || update.valid_until >= record.valid_until {
-        lease.valid_until = update.valid_until;
+
+    lease.acked_until = merge_times(record.acked_until, update.ack_until);
+    lease.valid_until = merge_times(record.valid_until, update.valid_until);
+    if lease.valid_until == update.valid_until {
         lease.preferred = update.preferred;
     }
-    // The margin must cover the longest promise that may still be valid. While `acked_until` does not advance,
-    // later promises are shorter but end at the same time, and the Reply with the shorter one may be lost.
+
+    // The margin must cover the longest promise that may still be valid. While `acked_until` does
+    // not advance, later promises are shorter but end at the same time, and the Reply with the
+    // shorter one may be lost.
     lease.valid = record.valid.max(update.valid);
-    lease.acked_until = if lowers {
-        update.ack_until
-    } else {
-        record.acked_until.max(update.ack_until)
-    };
     lease.client_last_contact = record.client_last_contact.max(update.client_last_contact);
+
     // The lease shows the client of its line that was heard last.
     let is_same_router =
         update.binding == record.binding && !is_from_earlier_router(cluster, record, update);
@@ -296,10 +341,10 @@ pub(crate) fn pool_of_update<'a>(
     update: &LeaseUpdate,
 ) -> Option<&'a PoolState> {
     let named = pools.get(&update.pool);
-    if cluster.format < FORMAT_LEASES_FOLLOW || named.is_some_and(|pool| pool.offers(update.prefix))
-    {
+    if !leases_follow_addresses(cluster) || named.is_some_and(|pool| pool.offers(update.prefix)) {
         return named;
     }
+
     let mut compatible = pools.compatible(update.binding.link, update.binding.kind);
     compatible.find(|pool| pool.offers(update.prefix)).or(named)
 }

@@ -19,6 +19,7 @@ pub(crate) fn apply_request(
     let Some(lease) = lease.filter(|lease| writer.pools.contains_key(&lease.pool)) else {
         return Outcome::Quarantined(false);
     };
+
     let for_ms = match (request.action, lease.state) {
         // The range owner may be assigning a free address right now.
         (_, LeaseState::Free | LeaseState::FreeBackup | LeaseState::PendingFree) => {
@@ -30,8 +31,10 @@ pub(crate) fn apply_request(
         (QuarantineAction::Lift, _) => return Outcome::Quarantined(false),
         (QuarantineAction::Hold(ms), _) => ms,
     };
+
     let until = ClusterTime::from_millis(writer.cluster.time.as_millis().saturating_add(for_ms));
     writer.leases.quarantines.insert(request.prefix, until);
+
     // A later import must not treat this as an untouched imported record.
     let lease = Lease {
         others_version: lease.version,

@@ -5,18 +5,17 @@
 //! session's full expiry.
 
 use super::writer::{LeaseWriter, stamp};
-use crate::machine::format::{
-    FORMAT_FREE_BOUNDED, FORMAT_REGISTRATION_LIFETIMES, FORMAT_SUBSCRIBERS, STEP_MAX,
-};
+use crate::machine::format::{FORMAT_FREE_BOUNDED, FORMAT_SUBSCRIBERS, STEP_MAX};
 use crate::machine::outcome::{Applied, Audience};
 use crate::machine::rules::deadlines::leases::{active_watermark, blocked_until, may_free};
 use crate::machine::rules::ranges::grants::replace_range;
 use crate::machine::rules::ranges::selection::RangeAllocator;
-use crate::machine::rules::registrations::Registrar;
+use crate::machine::rules::registrations::{Registrar, allows_own_prefix};
 use crate::machine::tables::{
     Activity, Cluster, LeaseTable, PoolTable, RangeTable, RegistrationTable, ReservationTable,
     SessionTable, Timer, Timers,
 };
+use leasehold_model::pool::Pool;
 use leasehold_model::session::StoreEvent;
 use leasehold_proto::lease::{Confirmation, Lease, LeaseState};
 use leasehold_proto::sabotage::{Mechanism, is_off};
@@ -51,33 +50,34 @@ impl Reclaimer<'_> {
         self.leases.more_to_free = false;
         for relationship in self.leases.queues.relationships() {
             let watermark = active_watermark(self.cluster, self.sessions, relationship);
+
             for _ in 0..STEP_MAX {
                 let Some(prefix) = self.leases.queues.next(relationship, watermark) else {
                     break;
                 };
-                match self.leases.get(&prefix) {
-                    Some(lease)
-                        if !may_free(
-                            self.cluster,
-                            self.sessions,
-                            self.pools,
-                            &lease,
-                            relationship,
-                        ) =>
-                    {
-                        defer_lease(
-                            self.cluster,
-                            self.sessions,
-                            self.pools,
-                            self.leases,
-                            self.timers,
-                            &lease,
-                            relationship,
-                        )
-                    }
-                    _ => self.free(prefix, relationship, out),
+                if let Some(lease) = self.leases.get(&prefix)
+                    && !may_free(
+                        self.cluster,
+                        self.sessions,
+                        self.pools,
+                        &lease,
+                        relationship,
+                    )
+                {
+                    defer_lease(
+                        self.cluster,
+                        self.sessions,
+                        self.pools,
+                        self.leases,
+                        self.timers,
+                        &lease,
+                        relationship,
+                    );
+                } else {
+                    self.free(prefix, relationship, out);
                 }
             }
+
             self.leases.more_to_free |= self.leases.queues.next(relationship, watermark).is_some();
             self.leases.queues.drop_if_empty(relationship);
         }
@@ -97,13 +97,7 @@ impl Reclaimer<'_> {
             return false;
         };
 
-        // The timer is left over from an earlier end of this lease. A restarted replica does not have it.
-        let is_stale = lease.version == self.cluster.applied
-            && !self
-                .leases
-                .queues
-                .is_blocked(relationship, (lease.version, prefix));
-        if is_stale && self.cluster.format >= FORMAT_SUBSCRIBERS {
+        if self.is_timer_stale(&lease, relationship) {
             return false;
         }
 
@@ -117,11 +111,23 @@ impl Reclaimer<'_> {
             self.free(prefix, relationship, out);
             return true;
         }
+
         // An active session, possibly a new one, blocks the lease. Recheck after its acknowledgement.
         self.leases
             .queues
             .requeue(relationship, (lease.version, prefix));
         false
+    }
+
+    /// Whether a timer is left over from an earlier end of this lease. It must be ignored, because a
+    /// restarted replica does not have it.
+    fn is_timer_stale(&self, lease: &Lease, relationship: RelationshipId) -> bool {
+        self.cluster.format >= FORMAT_SUBSCRIBERS
+            && lease.version == self.cluster.applied
+            && !self
+                .leases
+                .queues
+                .is_blocked(relationship, (lease.version, lease.prefix))
     }
 
     /// Frees a lease and resets `acked_until` for the next assignment (R2).
@@ -130,19 +136,19 @@ impl Reclaimer<'_> {
             out.record_violation("a lease that is queued for freeing is missing");
             return;
         };
+
         let mut freed = Arc::unwrap_or_clone(lease);
         freed.state = LeaseState::Free;
         freed.confirmation = Confirmation::Confirmed;
         freed.state_since = self.cluster.time;
-        if !is_off(Mechanism::AckPerAssignment) {
-            freed.acked_until = ClusterTime::ZERO;
-        }
+        freed.acked_until = acked_until_when_free(&freed);
         stamp(self.cluster, &mut freed, Epoch::NONE);
         self.activity.counters.freed += 1;
-        if freed.binding.kind == IaKind::Pd && self.cluster.format >= FORMAT_REGISTRATION_LIFETIMES
-        {
+
+        if freed.binding.kind == IaKind::Pd && allows_own_prefix(self.cluster) {
             self.registrar().end_registrations_in(&freed, out);
         }
+
         let shared = Arc::new(freed.clone());
         let pool = freed.pool;
         self.lease_writer().put(freed);
@@ -163,25 +169,23 @@ impl Reclaimer<'_> {
             let Some(pool) = self.pools.get(&id).map(|state| &state.pool) else {
                 return;
             };
-            let kept = pool
-                .free_leases_kept
-                .or(pool.is_large().then_some(KEPT_IN_LARGE_POOLS));
             let free = self.leases.of_pool(id).in_state(LeaseState::Free);
-            if self.cluster.format < FORMAT_FREE_BOUNDED
-                || kept.is_none_or(|kept| free <= u64::from(kept))
-            {
+            if free_leases_kept(self.cluster, pool).is_none_or(|kept| free <= u64::from(kept)) {
                 return;
             }
+
             let Some(oldest) = self.leases.oldest_free(id) else {
                 return;
             };
-            let (range, relationship) = (pool.range_of(oldest.prefix), pool.relationship);
+            let range = pool.range_of(oldest.prefix);
+            let relationship = pool.relationship;
             self.leases
                 .drop_free(oldest.prefix, self.pools, self.ranges);
             out.emit(
                 Audience::Relationship(relationship),
                 StoreEvent::Forgotten(oldest),
             );
+
             if let Some(range) = range {
                 replace_range(&mut self.range_allocator(), range, out);
             }
@@ -243,6 +247,24 @@ impl Reclaimer<'_> {
             activity,
         }
     }
+}
+
+/// R2: `acked_until` belongs to one assignment. The next client's promises must not rely on it.
+fn acked_until_when_free(lease: &Lease) -> ClusterTime {
+    if is_off(Mechanism::AckPerAssignment) {
+        lease.acked_until
+    } else {
+        ClusterTime::ZERO
+    }
+}
+
+/// How many free records a pool keeps, or `None` if it keeps all.
+fn free_leases_kept(cluster: &Cluster, pool: &Pool) -> Option<u32> {
+    if cluster.format < FORMAT_FREE_BOUNDED {
+        return None;
+    }
+    pool.free_leases_kept
+        .or(pool.is_large().then_some(KEPT_IN_LARGE_POOLS))
 }
 
 /// Defers an ended lease until the terminated sessions blocking it have fully expired.

@@ -4,10 +4,13 @@
 
 use super::adoption::adopt;
 use super::clamp::{clamp_times, shows_fault};
-use super::promise::{LeasePool, create, is_same_assignment, pool_of_update, promise_existing};
+use super::promise::{
+    LeasePool, create, is_same_assignment, leases_follow_addresses, pool_of_update,
+    promise_existing,
+};
 use super::writer::{LeaseWriter, stamp};
 use crate::machine::format::{
-    FORMAT_CONTENDERS, FORMAT_LATE_KEYS, FORMAT_LEASES_FOLLOW, FORMAT_LINES, FORMAT_TIMES_BOUNDED,
+    FORMAT_CONTENDERS, FORMAT_LATE_KEYS, FORMAT_LINES, FORMAT_TIMES_BOUNDED,
 };
 use crate::machine::outcome::{Applied, Audience};
 use crate::machine::rules::deadlines::leases::{
@@ -15,7 +18,7 @@ use crate::machine::rules::deadlines::leases::{
 };
 use crate::machine::rules::deadlines::sessions::is_fully_expired;
 use crate::machine::rules::membership::{is_extendable, may_report};
-use crate::machine::tables::{Cluster, PoolState};
+use crate::machine::tables::{Cluster, PoolState, Session};
 use leasehold_model::session::{SessionBatch, StoreEvent, UpdateOutcome, UpdateRefusal};
 use leasehold_proto::lease::{Lease, LeaseExtra, LeaseState, LeaseUpdate, UpdateKind};
 use leasehold_proto::sabotage::{Mechanism, is_off};
@@ -66,9 +69,12 @@ fn apply_update(
         pool: pool.pool.id,
         relationship: pool.pool.relationship,
     };
+
     let record = writer.leases.get_for_update(update.prefix);
     fence(writer, epoch, update, pool, record.as_deref())?;
-    let bounded = if writer.cluster.format >= FORMAT_TIMES_BOUNDED {
+
+    // Each correction copies the update only if it applies, because most updates need none.
+    let bounded = if clamps_times(writer.cluster) {
         clamp_times(
             writer.cluster,
             writer.sessions,
@@ -86,11 +92,10 @@ fn apply_update(
         writer.activity.counters.times_bounded += 1;
     }
     let update = bounded.as_ref().unwrap_or(update);
-    let stripped = (writer.cluster.format < FORMAT_LINES).then(|| LeaseUpdate {
-        extra: extra_in_format(writer.cluster, update),
-        ..update.clone()
-    });
+
+    let stripped = without_newer_fields(writer.cluster, update);
     let update = stripped.as_ref().unwrap_or(update);
+
     let keyless = without_foreign_key(writer, update, home);
     let update = keyless.as_ref().unwrap_or(update);
 
@@ -108,6 +113,19 @@ fn apply_update(
             end_lease(writer, epoch, update, &record, LeaseState::Abandoned, out)
         }
     }
+}
+
+/// Whether reported times are limited to what a correct frontend can send.
+fn clamps_times(cluster: &Cluster) -> bool {
+    cluster.format >= FORMAT_TIMES_BOUNDED
+}
+
+/// A copy of an update that fits the entry's format, or `None` if that format has all fields.
+fn without_newer_fields(cluster: &Cluster, update: &LeaseUpdate) -> Option<LeaseUpdate> {
+    (cluster.format < FORMAT_LINES).then(|| LeaseUpdate {
+        extra: extra_in_format(cluster, update),
+        ..update.clone()
+    })
 }
 
 /// Drops the Reconfigure key from a late update whose lease has since moved to another logical server.
@@ -157,24 +175,24 @@ fn fence(
     let Some(session) = writer.sessions.get(&epoch) else {
         return Err(UpdateRefusal::Fenced);
     };
+
     // `acked_until` is specific to one assignment (R2). That of another client's record, or of a replacement
     // pool's, does not bound this session's promises.
     let assignment = record.filter(|record| {
         is_same_assignment(writer.cluster, record, update)
-            && (writer.cluster.format < FORMAT_LEASES_FOLLOW
-                || could_have_extended(session, record))
+            && (!leases_follow_addresses(writer.cluster) || could_have_extended(session, record))
     });
+
     // Ignore `acked_until` if the frontend was removed from the configuration, or the session could keep raising
     // it and never fully expire. The store still waits for its promises (R2).
     let acked_until = match assignment {
         Some(record) if is_extendable(writer.cluster, session) => record.acked_until,
         _ => ClusterTime::ZERO,
     };
-    if is_fully_expired(writer.cluster, session, pool, acked_until)
-        && !is_off(Mechanism::LateUpdates)
-    {
+    if is_too_late(writer.cluster, session, pool, acked_until) {
         return Err(UpdateRefusal::Fenced);
     }
+
     if !may_report(
         writer.cluster,
         writer.sessions,
@@ -186,11 +204,22 @@ fn fence(
     Ok(())
 }
 
+/// R4: a fully expired session's promises have all run out, so its updates are ignored.
+fn is_too_late(
+    cluster: &Cluster,
+    session: &Session,
+    pool: &PoolState,
+    acked_until: ClusterTime,
+) -> bool {
+    is_fully_expired(cluster, session, pool, acked_until) && !is_off(Mechanism::LateUpdates)
+}
+
 /// R2: a Release or Decline is refused when another session changed the record since the version it was based on.
 fn release_refusal(epoch: Epoch, update: &LeaseUpdate, record: &Lease) -> Option<UpdateRefusal> {
     if record.binding != update.binding {
         return Some(UpdateRefusal::OtherClient);
     }
+
     let by_others = if record.epoch == epoch {
         record.others_version
     } else {
@@ -221,6 +250,7 @@ fn end_lease(
     {
         return Err(UpdateRefusal::NotGranted);
     }
+
     if let Some(refusal) = release_refusal(epoch, update, record) {
         // The sender has already dropped the lease, so send it the current record.
         out.emit(
@@ -229,6 +259,7 @@ fn end_lease(
         );
         return Err(refusal);
     }
+
     let ends = match record.state {
         LeaseState::Active => true,
         // An address that was found in use stays in quarantine, even if its lease had already ended.
@@ -243,7 +274,9 @@ fn end_lease(
         lease.state = state;
         lease.state_since = writer.cluster.time;
         lease.client_last_contact = record.client_last_contact.max(update.client_last_contact);
-        // A restored lease must keep its index of 0, because it also waits for the lost cluster (R11).
+
+        // R12: a lease that counts as new does not wait for the terminated sessions. A restored
+        // lease must keep its index of 0, because it also waits for the lost cluster (R11).
         if state == LeaseState::Released
             && record.created > LogIndex(0)
             && is_released_after_terminations(
@@ -256,9 +289,11 @@ fn end_lease(
         {
             lease.created = writer.cluster.applied;
         }
+
         stamp(writer.cluster, &mut lease, epoch);
         writer.put(lease);
     }
+
     writer.emit_lease(update, Audience::Relationship(relationship), out);
     Ok(())
 }

@@ -41,6 +41,7 @@ impl LeaseWriter<'_> {
         if lease.state != LeaseState::Abandoned {
             self.leases.quarantines.remove(&lease.prefix);
         }
+
         let free_max = if lease.state == LeaseState::Free {
             free_max(self.cluster, lease.binding.link)
         } else {
@@ -51,6 +52,7 @@ impl LeaseWriter<'_> {
         let old = self
             .leases
             .put(&lease, deadline, self.pools, self.ranges, free_max);
+
         record_lease_change(
             self.sessions,
             self.pools,
@@ -68,6 +70,7 @@ impl LeaseWriter<'_> {
             out.record_violation("a lease that is due to end is missing");
             return false;
         };
+
         let next = match lease.state {
             LeaseState::Active => LeaseState::Expired,
             LeaseState::Abandoned => LeaseState::Reset,
@@ -76,6 +79,7 @@ impl LeaseWriter<'_> {
         if !self.pools.contains_key(&lease.pool) {
             return false;
         }
+
         let ended = Arc::unwrap_or_clone(lease);
         self.activity.counters.expired += u64::from(next == LeaseState::Expired);
         self.end_as(next, ended, out);
@@ -93,6 +97,7 @@ impl LeaseWriter<'_> {
         let Some(lease) = lease.filter(|lease| self.pools.contains_key(&lease.pool)) else {
             return false;
         };
+
         self.end_as(LeaseState::PendingFree, Arc::unwrap_or_clone(lease), out);
         true
     }
@@ -128,6 +133,7 @@ impl LeaseWriter<'_> {
             if self.timers.len() <= 2 * records + SLACK {
                 return;
             }
+
             let Some((deadline, timer)) = self.timers.next_to_prune() else {
                 return;
             };
@@ -210,6 +216,7 @@ pub(crate) fn lease_in_pool(pools: &PoolTable, pool: PoolId, lease: &Lease) -> L
     let server_of = |id| pools.get(&id).map(|state| state.pool.relationship);
     let is_same_server = lease.pool == pool || server_of(lease.pool) == server_of(pool);
     let mut lease = lease.clone();
+
     lease.pool = pool;
     if !is_same_server && let Some(extra) = lease.extra.as_ref().filter(|extra| extra.reconfigure())
     {
