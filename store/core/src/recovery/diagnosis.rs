@@ -23,6 +23,7 @@ pub fn diagnose(
     if let Some(name) = options.lost.iter().find(is_unknown) {
         return Err(Refusal::UnknownNode(name.clone()));
     }
+
     let is_foreign = |backup: &&Source| {
         survey
             .nodes
@@ -35,6 +36,7 @@ pub fn diagnose(
             cluster: header.cluster.clone(),
         });
     }
+
     if let Some(leader) = survey.leader() {
         let has_lost_data = has_lost_data(leader, backups, options) || survey.is_reverted(options);
         if options.without_waiting && !survey.is_split() && (backups.is_empty() || !has_lost_data) {
@@ -43,7 +45,7 @@ pub fn diagnose(
         if !has_lost_data {
             check_only_cluster(survey, leader, backups)?;
             let adds_option =
-                options.opens_pools() || options.has_override() && leader.is_waiting();
+                options.opens_pools() || (options.has_override() && leader.is_waiting());
             return Ok(Some(if adds_option {
                 Plan::Amend
             } else {
@@ -51,6 +53,7 @@ pub fn diagnose(
             }));
         }
     }
+
     if let Some(plan) = unfinished_restore(survey) {
         require_lost(
             survey,
@@ -60,6 +63,7 @@ pub fn diagnose(
         )?;
         return Ok(Some(Plan::Resume(plan.clone())));
     }
+
     check_quorum_is_lost(survey, options)?;
     Ok(plan_takeover(survey, backups, options)
         .ok()
@@ -79,6 +83,7 @@ fn unfinished_restore(survey: &Survey) -> Option<&v1::RecoveryPlan> {
         .map(|node| node.state().cluster_id)
         .chain(served)
         .collect();
+
     let plans = survey.nodes.iter().filter_map(|Node { info, .. }| {
         info.plan
             .as_ref()
@@ -97,12 +102,15 @@ pub fn resumed(survey: &Survey, plan: &v1::RecoveryPlan, new_id: u64) -> v1::Rec
         .map(|restore| &restore.export)
         .filter(|digest| !digest.is_empty());
     let is_ready = |node: &Node| export.is_none_or(|digest| node.info.exports.contains(digest));
+
     let mut resumed = plan.clone();
     resumed
         .members
         .retain(|member| survey.node(&member.name).is_some_and(is_ready));
+
     if resumed.members != plan.members {
-        (resumed.cluster_id, resumed.incarnation) = (new_id, plan.incarnation.saturating_add(1));
+        resumed.cluster_id = new_id;
+        resumed.incarnation = plan.incarnation.saturating_add(1);
         if let Some(restore) = &mut resumed.restore {
             restore.predecessors.push(plan.cluster_id);
         }
@@ -115,16 +123,21 @@ fn has_lost_data(leader: &Node, backups: &[Source], options: &Options) -> bool {
     // Empty nodes may have bootstrapped a cluster that would assign addresses in use.
     let is_empty =
         leader.status.network_version == 0 && (state.incarnation == 1 || !backups.is_empty());
-    let has_more = |backup: &Source| match backup.id() == state.cluster_id {
-        true => backup.header.applied_index > state.last_index,
-        false => {
-            backup.predates(state.incarnation, leader.status.cluster_time_ms)
-                || backup.was_overlooked(leader)
-        }
-    };
+
     !leader.status.data_loss.is_empty()
-        || is_empty && !options.new_cluster
-        || backups.iter().any(has_more)
+        || (is_empty && !options.new_cluster)
+        || backups.iter().any(|backup| has_more_data(backup, leader))
+}
+
+/// Whether a backup has data that the running cluster lacks.
+fn has_more_data(backup: &Source, leader: &Node) -> bool {
+    let state = leader.state();
+    if backup.id() == state.cluster_id {
+        backup.header.applied_index > state.last_index
+    } else {
+        backup.predates(state.incarnation, leader.status.cluster_time_ms)
+            || backup.was_overlooked(leader)
+    }
 }
 
 /// Fails if there is data that an apparently healthy cluster cannot account for.
@@ -133,6 +146,7 @@ fn check_only_cluster(survey: &Survey, leader: &Node, backups: &[Source]) -> Res
         backup.id() == leader.state().cluster_id
             || backup.header.incarnation < leader.state().incarnation
     };
+
     let node = survey
         .nodes
         .iter()
@@ -142,6 +156,7 @@ fn check_only_cluster(survey: &Survey, leader: &Node, backups: &[Source]) -> Res
     } else {
         backups.first()
     };
+
     let Some(other) = node
         .map(|node| &node.info.name)
         .or(backup.map(|backup| &backup.name))
@@ -162,6 +177,7 @@ fn check_quorum_is_lost(survey: &Survey, options: &Options) -> Result<(), Refusa
             .iter()
             .any(|other| other.state().is_leader && other.accounts_for(node))
     };
+
     for node in survey
         .nodes
         .iter()
@@ -170,6 +186,7 @@ fn check_quorum_is_lost(survey: &Survey, options: &Options) -> Result<(), Refusa
         if survey.can_elect(node) {
             return Err(Refusal::QuorumIntact);
         }
+
         let needed = (node.voters().count() / 2 + 1).saturating_sub(survey.intact_voters(node));
         require_lost(
             survey,
@@ -178,6 +195,7 @@ fn check_quorum_is_lost(survey: &Survey, options: &Options) -> Result<(), Refusa
             needed.max(1),
         )?;
     }
+
     let quorum = (survey.nodes.len() + survey.unreachable.len()) / 2 + 1;
     require_lost(survey, options, survey.unreachable.keys(), quorum)
 }

@@ -94,6 +94,7 @@ fn traces(survey: &Survey, sources: &[Source]) -> Vec<Trace> {
         leases: session.leases,
         id: session.cluster_id,
     });
+
     let sources = sources.iter().map(|source| Trace {
         is_configured: source.network_version > 0,
         is_first_hand: !source.is_backup,
@@ -131,6 +132,7 @@ fn check_same_site(survey: &Survey, sources: &[Source]) -> Result<(), Refusal> {
     let Some(own) = sources.iter().find(is_in_use) else {
         return Ok(());
     };
+
     let reported = own
         .data_loss
         .iter()
@@ -143,6 +145,7 @@ fn check_same_site(survey: &Survey, sources: &[Source]) -> Result<(), Refusal> {
                     .spans,
             ))
         });
+
     let is_other =
         |s: &&Source| s.is_backup && s.id() != own.id() && !own.predecessors.contains(&s.id());
     let mut evidence = reported.chain(
@@ -156,6 +159,7 @@ fn check_same_site(survey: &Survey, sources: &[Source]) -> Result<(), Refusal> {
             .iter()
             .any(|pool| pool.0 <= *last && *first <= pool.1)
     };
+
     let Some((name, _)) =
         evidence.find(|(_, spans)| !spans.is_empty() && !spans.iter().any(overlaps))
     else {
@@ -174,34 +178,21 @@ pub fn plan_restore(
     options: &Options,
 ) -> Result<Plan, Refusal> {
     check_same_site(survey, sources)?;
+
     let mut traces = traces(survey, sources);
-    let incarnation = traces
-        .iter()
-        .map(|trace| trace.incarnation)
-        .max()
-        .unwrap_or(0)
-        .saturating_add(1);
-    let ancestors: Vec<u64> = sources
-        .iter()
-        .flat_map(|source| source.predecessors.clone())
-        .collect();
-    let pending = survey
-        .frontends()
-        .into_values()
-        .flatten()
-        .map(|session| session.handover_from);
-    let replaced = traces
-        .iter()
-        .map(|trace| trace.id)
-        .chain(ancestors)
-        .chain(pending);
-    let replaced = replaced.filter(|id| *id != 0).collect();
+    let newest = traces.iter().map(|trace| trace.incarnation).max();
+    let incarnation = newest.unwrap_or(0).saturating_add(1);
+    let replaced = replaced_clusters(survey, sources, &traces);
+
+    // A cluster without a network configuration had nothing to lose.
     traces.retain(|trace| trace.is_configured);
-    if options.new_cluster && !traces.is_empty() {
-        return Err(Refusal::NotNew);
-    } else if options.new_cluster {
+    if options.new_cluster {
+        if !traces.is_empty() {
+            return Err(Refusal::NotNew);
+        }
         return Ok(Plan::NewCluster { incarnation });
     }
+
     let has_successor = |id| {
         sources
             .iter()
@@ -213,6 +204,7 @@ pub fn plan_restore(
         .filter(|trace| !is_accidental(sources, trace.id))
         .max()
         .copied();
+
     let overlooked = survey.leader().and_then(|leader| {
         (0..sources.len())
             .filter(|index| sources[*index].was_overlooked(leader))
@@ -224,8 +216,10 @@ pub fn plan_restore(
         choose_source(survey, sources, lost)?
     };
     let source = index.map(|index| &sources[index]);
-    // The sessions of a reverted store know nothing of the leases that it has lost.
-    let is_reverted = survey.is_reverted(options) && !is_off(Mechanism::RevertedSessions);
+
+    // R11: the lost cluster's sessions are proof only if no other cluster or copy has leases that
+    // they cannot know.
+    let is_reverted = are_sessions_reverted(survey, options);
     let mut restore = Restore {
         source: index,
         // Incarnation 1 is a cluster that was never restored.
@@ -240,6 +234,7 @@ pub fn plan_restore(
         ..Restore::default()
     };
     restore.forecast(survey, source, lost.map_or(0, |lost| lost.id), options);
+
     let saved_version = source.map_or(0, |source| source.network_version);
     let has_changed = source.is_some() && restore.network_version > saved_version;
     if options.same_network && has_changed {
@@ -248,6 +243,7 @@ pub fn plan_restore(
             current: restore.network_version,
         });
     }
+
     restore.could_use_same_network = !options.same_network
         && !has_changed
         && !restore.is_source_accidental
@@ -255,6 +251,31 @@ pub fn plan_restore(
         && !restore.is_complete
         && source.is_some_and(|source| source.unconfirmed_reservations > 0 && !source.was_waiting);
     Ok(Plan::Restore(restore))
+}
+
+/// Every cluster of which there is a trace, and those that they replaced.
+fn replaced_clusters(survey: &Survey, sources: &[Source], traces: &[Trace]) -> BTreeSet<u64> {
+    let ancestors = sources
+        .iter()
+        .flat_map(|source| source.predecessors.iter().copied());
+    let pending = survey
+        .frontends()
+        .into_values()
+        .flatten()
+        .map(|session| session.handover_from);
+
+    traces
+        .iter()
+        .map(|trace| trace.id)
+        .chain(ancestors)
+        .chain(pending)
+        .filter(|id| *id != 0)
+        .collect()
+}
+
+/// The sessions of a reverted store know nothing of the leases that it has lost.
+fn are_sessions_reverted(survey: &Survey, options: &Options) -> bool {
+    survey.is_reverted(options) && !is_off(Mechanism::RevertedSessions)
 }
 
 /// Picks the newest data of the lost cluster or of an ancestor.
@@ -274,6 +295,7 @@ fn choose_source(
             source.id() == lost.id || source.header.incarnation < lost.incarnation
         })
     });
+
     let best = related
         .into_iter()
         .max_by_key(|(_, s)| (s.header.incarnation, s.header.applied_index));
@@ -315,21 +337,32 @@ fn is_contested(
             && source.is_none_or(|source| source.id() != other.id)
             && (other.incarnation >= lost.incarnation || is_accidental(sources, other.id))
     };
-    // Only its own records tell the original sessions from those that a rolled-back copy has opened.
-    let has_own_sessions = |copy: &Source| {
-        let is_running = survey
-            .leader()
-            .is_some_and(|leader| leader.state().cluster_id == lost.id);
-        let is_recorded =
-            |name: &String| copy.data_loss.iter().any(|record| record.frontend == *name);
-        !copy.is_backup
-            && copy.id() == lost.id
-            && (is_running || !copy.data_loss.is_empty())
-            && !copy.frontends.iter().all(is_recorded)
+    if traces.iter().any(is_rival) {
+        return true;
+    }
+
+    let Some(source) = source else {
+        return false;
     };
-    traces.iter().any(is_rival)
-        || source.is_some_and(|source| is_older_than_sessions(survey, source, lost.id))
-        || source.is_some_and(|s| s.is_backup) && sources.iter().any(has_own_sessions)
+    is_older_than_sessions(survey, source, lost.id)
+        || (source.is_backup
+            && sources
+                .iter()
+                .any(|copy| has_own_sessions(survey, copy, lost.id)))
+}
+
+/// Whether a node's data is a rolled-back copy of the lost cluster that may have opened sessions.
+/// Only its own records tell those from the original ones.
+fn has_own_sessions(survey: &Survey, copy: &Source, lost: u64) -> bool {
+    let is_running = survey
+        .leader()
+        .is_some_and(|leader| leader.state().cluster_id == lost);
+    let is_recorded = |name: &String| copy.data_loss.iter().any(|record| record.frontend == *name);
+
+    !copy.is_backup
+        && copy.id() == lost
+        && (is_running || !copy.data_loss.is_empty())
+        && !copy.frontends.iter().all(is_recorded)
 }
 
 /// Whether data that looks accidental is older than the cluster that it seems to have replaced. It may then be the
@@ -362,10 +395,13 @@ impl Restore {
     fn forecast(&mut self, survey: &Survey, source: Option<&Source>, lost: u64, options: &Options) {
         let records = source.map_or(&[][..], |source| &source.data_loss);
         let frontends = survey.frontends();
+
+        // The version and the frontends of the newest known network.
         let mut expected = source.map_or((0, &[][..]), |source| {
             (source.network_version, &source.frontends)
         });
         let mut is_complete = source.is_none_or(|source| !source.was_waiting);
+
         self.pool_waits_ms = source.map(|source| source.pool_waits_ms.clone());
         if let Some(waits) = &mut self.pool_waits_ms {
             for name in options.open_pools.iter().chain(&options.unused_pools) {
@@ -376,6 +412,7 @@ impl Restore {
             .pool_waits_ms
             .as_ref()
             .map(|waits| waits.values().copied().max().unwrap_or(0));
+
         let saved_version = source
             .filter(|source| source.id() == lost)
             .map_or(0, |s| s.network_version);
@@ -392,13 +429,15 @@ impl Restore {
             if !survives || !has_served(session) {
                 continue;
             }
+
             self.survivors.insert(name.clone());
             self.network_version = self.network_version.max(session.network_version);
             if session.network_version > saved_version {
-                (self.wait_ms, self.pool_waits_ms) =
-                    (self.wait_ms.max(Some(session.wait_ms)), None);
+                self.wait_ms = self.wait_ms.max(Some(session.wait_ms));
+                self.pool_waits_ms = None;
             }
             expected = expected.max((session.network_version, &session.frontends));
+
             let is_proof = self.lost.is_some()
                 && session.handover_from == 0
                 && (records.is_empty() || records.iter().any(|record| record.frontend == *name));
@@ -407,6 +446,7 @@ impl Restore {
                 self.serving.insert(name.clone());
             }
         }
+
         if let Some(leader) = survey
             .leader()
             .filter(|leader| leader.state().cluster_id == lost)
@@ -416,15 +456,17 @@ impl Restore {
         }
         self.survivors.retain(|name| !survey.lacks_handover(name));
 
-        let expected = if expected.0 == 0 {
+        let (version, listed) = expected;
+        let expected = if version == 0 {
             frontends.keys().cloned().collect()
         } else {
-            expected.1.to_vec()
+            listed.to_vec()
         };
         self.missing = expected
             .into_iter()
             .filter(|name| !self.survivors.contains(name))
             .collect();
+
         self.is_complete = is_complete && self.missing.is_empty() && !self.survivors.is_empty();
         if options.without_waiting || self.is_complete {
             self.wait_ms = Some(0);

@@ -71,6 +71,7 @@ impl Source {
             .network()
             .into_iter()
             .flat_map(|network| &network.pools);
+
         let mut source = Self {
             name,
             is_backup,
@@ -88,6 +89,7 @@ impl Source {
             was_waiting: machine.grants_held_until() > machine.time(),
             ..Self::default()
         };
+
         drop(machine);
         source.rehearse();
         Ok(source)
@@ -128,6 +130,7 @@ impl Source {
             server_duid_seed: [0; 16],
             restored: Some(options),
         };
+
         let chunks = self.rows.chunks(ROWS_PER_COMMAND);
         let rows = chunks.map(|rows| Command::RestoreRows {
             first: false,
@@ -140,6 +143,7 @@ impl Source {
                 &CommandBatch::new(ClusterTime::ZERO, vec![command]),
             );
         }
+
         let wait_ms = |until: ClusterTime| remaining(until.as_millis(), machine.time().as_millis());
         self.wait_ms = wait_ms(machine.grants_held_until());
         let held = machine.held_pools().into_iter();
@@ -148,6 +152,7 @@ impl Source {
             .collect();
         self.has_open_pools = machine.pools_not_held().next().is_some();
         self.unconfirmed_reservations = machine.unconfirmed().1;
+
         let active = machine
             .leases_from(Bound::Unbounded)
             .filter(|lease| lease.state == LeaseState::Active);
@@ -168,6 +173,9 @@ impl Source {
     /// Whether the running cluster was restored from less than this backup, and no frontend has made up for it.
     pub fn was_overlooked(&self, leader: &Node) -> bool {
         let Node { info, status, .. } = leader;
+
+        // Index 0 means that the running cluster was restored without data, and 1 that its data was
+        // unrelated.
         let is_newer = match info.restored_index {
             0 => self.predates(1, status.cluster_time_ms),
             1 => false,
@@ -175,6 +183,7 @@ impl Source {
                 info.predecessors.first() == Some(&self.id()) && self.header.applied_index > index
             }
         };
+
         self.is_backup
             && is_newer
             && self.id() != status.cluster_id

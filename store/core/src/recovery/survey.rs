@@ -46,7 +46,7 @@ impl Node {
             .members
             .iter()
             .any(|member| member.raft_id == raft_id)
-            || cluster_id != 0 && cluster_id == self.state().cluster_id
+            || (cluster_id != 0 && cluster_id == self.state().cluster_id)
             || self.info.predecessors.contains(&cluster_id)
     }
 
@@ -69,7 +69,7 @@ impl Node {
 
     /// Whether leases of a cluster that this one replaced may still be valid.
     pub fn is_waiting(&self) -> bool {
-        // Release 0.3.0 reports only the first.
+        // Release 0.3.0 reports only `grants_held_until_ms`.
         self.status
             .grants_held_until_ms
             .max(self.status.lost_leases_until_ms)
@@ -110,6 +110,7 @@ impl Survey {
         else {
             return false;
         };
+
         let mut sessions = self.frontends().into_values().flatten();
         sessions.any(|s| {
             s.cluster_id == leader.state().cluster_id && s.log_index > leader.state().last_index
@@ -201,21 +202,25 @@ impl Survey {
             .iter()
             .flat_map(|node| &node.info.hellos)
             .collect();
+
+        // The newest Hello of each frontend comes last, so it is the one that the map keeps.
         seen.retain(|seen| seen.age_ms < HELLO_AGE_MAX_MS);
         seen.sort_by_key(|seen| std::cmp::Reverse(seen.age_ms));
-        let session = |hello: &v1::Hello| {
-            // Release 0.2.0 reports no more than this.
-            let (epoch, log_index) = (hello.resume_epoch, hello.resume_index);
-            let resumed = (epoch != 0).then(|| v1::PreviousSession {
-                epoch,
-                log_index,
-                ..Default::default()
-            });
-            (hello.frontend.clone(), hello.previous.clone().or(resumed))
-        };
+
         seen.iter()
             .filter_map(|seen| seen.hello.as_ref())
-            .map(session)
+            .map(|hello| (hello.frontend.clone(), session_of(hello)))
             .collect()
     }
+}
+
+/// The session that a frontend had when it sent a Hello.
+fn session_of(hello: &v1::Hello) -> Option<v1::PreviousSession> {
+    // Release 0.2.0 reports no more than this.
+    let resumed = (hello.resume_epoch != 0).then(|| v1::PreviousSession {
+        epoch: hello.resume_epoch,
+        log_index: hello.resume_index,
+        ..Default::default()
+    });
+    hello.previous.clone().or(resumed)
 }

@@ -55,15 +55,14 @@ pub fn plan_takeover(
     }
 
     let voters = node.voters().count();
-    if voters != 2 && !is_off(Mechanism::TakeoverOfTwo) {
+    if !is_quorum_of_all(voters) {
         return Err(NoTakeover::NotTwoVoters(voters));
     }
-    // Once a change is complete, the other node may commit without this one.
-    if !node.info.is_membership_settled && !is_off(Mechanism::TakeoverSettled) {
+    if !is_membership_settled(node) {
         return Err(NoTakeover::Unsettled(node.info.name.clone()));
     }
     if let Some(witness) = witness_of_loss(survey, node, sources, options)
-        && !is_off(Mechanism::TakeoverEvidence)
+        && heeds_witnesses()
     {
         return Err(NoTakeover::Reverted(witness));
     }
@@ -80,6 +79,21 @@ pub fn plan_takeover(
         lost: other.name.clone(),
         lost_raft_id: other.raft_id,
     })
+}
+
+/// With more than two voters, the others may have committed entries without the survivor.
+fn is_quorum_of_all(voters: usize) -> bool {
+    voters == 2 || is_off(Mechanism::TakeoverOfTwo)
+}
+
+/// During a membership change, the other node may have completed it and committed without this one.
+fn is_membership_settled(node: &Node) -> bool {
+    node.info.is_membership_settled || is_off(Mechanism::TakeoverSettled)
+}
+
+/// Always true, except in a sabotage test.
+fn heeds_witnesses() -> bool {
+    !is_off(Mechanism::TakeoverEvidence)
 }
 
 /// Names something that has seen more than `node` has.

@@ -37,19 +37,8 @@ pub(crate) fn origin_of(
     if cluster.data_loss.is_dismissed(frontend, reported) {
         return SessionOrigin::Replaced;
     }
-    let unknown = |is_rollback: bool| {
-        if is_off(if is_rollback {
-            Mechanism::RolledBack
-        } else {
-            Mechanism::OtherCluster
-        }) {
-            SessionOrigin::Replaced
-        } else if cluster.data_loss.has_room_for(frontend) {
-            SessionOrigin::Unknown { is_rollback }
-        } else {
-            SessionOrigin::Lost
-        }
-    };
+
+    let unknown = |is_rollback: bool| unaccounted_origin(cluster, frontend, is_rollback);
     let incarnation = cluster
         .identity
         .as_ref()
@@ -57,8 +46,10 @@ pub(crate) fn origin_of(
     let known = sessions.get(&reported.epoch);
     let is_ahead =
         reported.epoch > Epoch::new(incarnation, sessions.epoch_counter) || reported.index > sent;
+
     // A cluster that was bootstrapped by mistake has no session of a frontend that kept running.
     let has_served_here = sessions.current(frontend).is_some();
+
     if reported.cluster.is_none() {
         // Releases up to 0.2.0 have no cluster ID.
         if reported.epoch.incarnation() < incarnation {
@@ -86,6 +77,31 @@ pub(crate) fn origin_of(
     }
 }
 
+/// The origin of a session that this state cannot account for.
+fn unaccounted_origin(
+    cluster: &Cluster,
+    frontend: &FrontendId,
+    is_rollback: bool,
+) -> SessionOrigin {
+    if !is_detected(is_rollback) {
+        SessionOrigin::Replaced
+    } else if cluster.data_loss.has_room_for(frontend) {
+        SessionOrigin::Unknown { is_rollback }
+    } else {
+        SessionOrigin::Lost
+    }
+}
+
+/// Always true, except in a sabotage test.
+fn is_detected(is_rollback: bool) -> bool {
+    let mechanism = if is_rollback {
+        Mechanism::RolledBack
+    } else {
+        Mechanism::OtherCluster
+    };
+    !is_off(mechanism)
+}
+
 /// Closes or reopens the ranges that running sessions own in the pools on hold.
 pub(crate) fn set_held_ranges_closed(
     cluster: &Cluster,
@@ -98,6 +114,7 @@ pub(crate) fn set_held_ranges_closed(
     // After a rollback it is enough to notify the connected sessions, because no other can connect. A restore would
     // take closed ranges in these rows for those of a crashed session.
     let changes_rows = !(closed && cluster.data_loss.is_rolled_back());
+
     for (&owner, session) in sessions
         .iter()
         .filter(|(_, session)| !session.is_terminated())
@@ -112,6 +129,7 @@ pub(crate) fn set_held_ranges_closed(
             let Some(state) = ranges.get(&range).copied() else {
                 continue;
             };
+
             if changes_rows {
                 let used = if closed {
                     RangeUse::Closed(owner)
@@ -120,19 +138,16 @@ pub(crate) fn set_held_ranges_closed(
                 };
                 ranges.set(range, RangeState { used, ..state });
             }
-            let (frontend, replaced) = (Some(session.frontend.clone()), state.replaced);
-            emit_range(
-                pools,
-                RangeRecord {
-                    range,
-                    owner,
-                    frontend,
-                    closed,
-                    fresh: false,
-                    replaced,
-                },
-                out,
-            );
+
+            let record = RangeRecord {
+                range,
+                owner,
+                frontend: Some(session.frontend.clone()),
+                closed,
+                fresh: false,
+                replaced: state.replaced,
+            };
+            emit_range(pools, record, out);
         }
     }
 }

@@ -31,6 +31,7 @@ pub(crate) fn apply_handover_range(
     if record.closed {
         return close_old_range(cluster, pools, record.range);
     }
+
     let old = record
         .frontend
         .as_ref()
@@ -46,9 +47,11 @@ pub(crate) fn record_edit(cluster: &mut Cluster, outcome: &Outcome) {
     if !cluster.accepts_handover() {
         return;
     }
+
     let is_change = |result: &v1::HostResult| {
         !matches!(result.change(), HostChange::Unchanged | HostChange::Refused)
     };
+
     let succession = &mut cluster.old_frontends.succession;
     match outcome {
         Outcome::NetworkApplied { .. } => succession.network_authority = Authority::Operator,
@@ -65,14 +68,20 @@ pub(crate) fn record_edit(cluster: &mut Cluster, outcome: &Outcome) {
 /// The state that a handover reflects. It is unrelated if its session was opened by another cluster,
 /// or may have been opened after a rollback.
 pub(crate) fn as_of(old: &OldFrontends, frontend: &FrontendId, part: &Handover) -> AsOf {
-    let witnesses = &old.succession.witnesses;
-    let is_of_lost_cluster = old.succession.predecessors.first() == Some(&part.cluster)
-        && (witnesses.is_empty() || witnesses.contains(&(frontend.clone(), part.epoch)));
-    if is_of_lost_cluster || is_off(Mechanism::HandoverProof) {
+    if is_of_lost_cluster(old, frontend, part) {
         AsOf::Index(part.index.max(AsOf::INDEX_MIN))
     } else {
         AsOf::Unrelated
     }
+}
+
+/// R11: whether a session is known to be from the lost cluster. Any other knows nothing of that
+/// cluster's leases, so it cannot prove that an address is free.
+fn is_of_lost_cluster(old: &OldFrontends, frontend: &FrontendId, part: &Handover) -> bool {
+    let witnesses = &old.succession.witnesses;
+    let is_original = old.succession.predecessors.first() == Some(&part.cluster)
+        && (witnesses.is_empty() || witnesses.contains(&(frontend.clone(), part.epoch)));
+    is_original || is_off(Mechanism::HandoverProof)
 }
 
 /// How far the store believes a frontend's claim. Only a session of the lost cluster is proof.
@@ -100,7 +109,7 @@ pub(crate) fn await_if_newest(old: &mut OldFrontends, as_of: AsOf, network: &Net
             .by_name
             .values()
             .all(|old| !old.as_of.is_of_lost_cluster());
-    if !as_of.is_of_lost_cluster() || !is_first && network.version <= old.network_version {
+    if !as_of.is_of_lost_cluster() || (!is_first && network.version <= old.network_version) {
         return false;
     }
 

@@ -46,18 +46,18 @@ fn fixed_promise(bounds: FixedBounds) -> Duration {
 fn cover_pool(
     cluster: &mut Cluster,
     reservations: &ReservationTable,
-    (pool, limits): (&Pool, PromiseLimits),
+    pool: &Pool,
+    limits: PromiseLimits,
     origin: Origin,
 ) {
     let span = (pool.geometry.first_bits(), pool.geometry.last_bits());
     let fixed = reservations
         .intersecting(span.0, span.1)
         .map(|record| fixed_promise(record.shared.bounds));
+    let longest = fixed.fold(pool.longest_promise(limits.autonomy, limits.mclt), Ord::max);
+
     let hold = Hold {
-        until: after(
-            cluster,
-            fixed.fold(pool.longest_promise(limits.autonomy, limits.mclt), Ord::max),
-        ),
+        until: after(cluster, longest),
         is_known: origin == Origin::Known,
         has_prefixes: pool.kind == IaKind::Pd,
         is_opened: false,
@@ -68,16 +68,22 @@ fn cover_pool(
     }
 }
 
+/// In a sabotage test, makes new pools ignore what their addresses were used for before.
+fn forget_former_uses_if_sabotaged(cluster: &mut Cluster, origin: Origin) {
+    if is_off(Mechanism::FormerUses) && origin != Origin::Known {
+        cluster.holds = Default::default();
+        cluster.holds.inherit(cluster.time, ClusterTime::ZERO);
+    }
+}
+
 pub(crate) fn cover_pools(
     cluster: &mut Cluster,
     pools: &PoolTable,
     reservations: &ReservationTable,
     origin: Origin,
 ) {
-    if is_off(Mechanism::FormerUses) && origin != Origin::Known {
-        cluster.holds = Default::default();
-        cluster.holds.inherit(cluster.time, ClusterTime::ZERO);
-    }
+    forget_former_uses_if_sabotaged(cluster, origin);
+
     for state in pools
         .values()
         .filter(|state| state.retired.is_none() || origin == Origin::Known)
@@ -85,7 +91,8 @@ pub(crate) fn cover_pools(
         cover_pool(
             cluster,
             reservations,
-            (&state.pool, state.worst_case_limits()),
+            &state.pool,
+            state.worst_case_limits(),
             origin,
         );
     }
@@ -99,6 +106,7 @@ fn cover_lease(cluster: &mut Cluster, prefix: Prefix, until: ClusterTime) {
     } else {
         ClusterTime::ZERO
     };
+
     let hold = Hold {
         until,
         is_known: true,
@@ -116,6 +124,7 @@ pub(crate) fn cover_rows(
     reservations: &ReservationTable,
 ) {
     cover_pools(cluster, pools, reservations, Origin::Known);
+
     for lease in leases.range(..) {
         let mclt = pools
             .get(&lease.pool)
@@ -139,6 +148,7 @@ pub(crate) fn cover_report(cluster: &mut Cluster, record: &DataLoss) {
     if record.is_rollback && record.session.network_version <= version {
         return;
     }
+
     for &(first, last) in &record.session.spans {
         // No pool has more than 2^64 addresses.
         let has_prefixes = last.saturating_sub(first) > u128::from(u64::MAX);
@@ -166,10 +176,12 @@ pub(crate) fn cover_header(
         cover_pool(
             cluster,
             reservations,
-            (pool, PromiseLimits::of(pool)),
+            pool,
+            PromiseLimits::of(pool),
             Origin::Known,
         );
     }
+
     let mut unseen = header.lead;
     if !header.is_whole {
         let restored_at = cluster.old_frontends.succession.restored_at;
@@ -206,6 +218,7 @@ pub(crate) fn cover_part(
             shift.apply(lease.valid_until.max(lease.ack_until + mclt)),
         );
     }
+
     for reservation in &part.reservations {
         let until = after(cluster, fixed_promise(reservation.bounds));
         old_promises::extend(cluster, until);
@@ -247,6 +260,7 @@ pub(crate) fn open(
             .or_default()
             .push(state.offered_span());
     }
+
     let unused: BTreeSet<&String> = request.unused.iter().collect();
     let mut opened = Vec::new();
     for name in request.names.iter().chain(&request.unused) {
@@ -263,6 +277,7 @@ pub(crate) fn open(
             opened.push(*span);
         }
     }
+
     for span in opened {
         cluster.holds.cover(
             span,

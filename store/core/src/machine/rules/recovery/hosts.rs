@@ -84,6 +84,7 @@ impl HostMerge<'_> {
 
     /// Stores a part's hosts, and removes the hosts and reservations that it lacks.
     pub(crate) fn merge_hosts(&mut self, covered: &Covered, part: &Handover, out: &mut Applied) {
+        // Where this part starts among the hosts, and among the reservations.
         let (host, reservation) = match covered.after.as_slice() {
             [] => (Some(""), None),
             [HOST, name @ ..] => (std::str::from_utf8(name).ok(), None),
@@ -93,6 +94,7 @@ impl HostMerge<'_> {
             }
             _ => return,
         };
+
         let names: BTreeSet<&str> = part.hosts.iter().map(|host| &*host.name).collect();
         let known = host
             .into_iter()
@@ -103,9 +105,11 @@ impl HostMerge<'_> {
             .map(|host| host.name.to_string())
             .collect();
         remove_hosts(&mut self.writer, &removed, out);
+
         for host in &part.hosts {
             self.merge_host(host, out);
         }
+
         let prefixes: BTreeSet<Prefix> = part.reservations.iter().map(|r| r.prefix).collect();
         let known = self
             .writer
@@ -118,6 +122,7 @@ impl HostMerge<'_> {
                 !prefixes.contains(prefix) && self.is_newest_at(&reservation_position(*prefix))
             })
             .collect();
+
         for prefix in ended {
             self.end_reservation(prefix, out);
         }
@@ -133,6 +138,7 @@ impl HostMerge<'_> {
         if !has_link || !self.is_newest_at(&host_position(host)) {
             return;
         }
+
         let reserved = host
             .fixed
             .iter()
@@ -147,6 +153,7 @@ impl HostMerge<'_> {
             .map(|other| other.name.to_string())
             .collect();
         remove_hosts(&mut self.writer, &clashing, out);
+
         let replace = self.may_replace(host);
         // A host that still clashes has lost to a newer one.
         put_host(&mut self.writer, &network, Arc::clone(host), replace, out).ok();
@@ -162,14 +169,15 @@ impl HostMerge<'_> {
         let Some(mut record) = record.cloned() else {
             return;
         };
+
+        let is_held = record.shared.access == Access::Nobody
+            && record
+                .wait
+                .as_ref()
+                .is_some_and(|wait| wait.taken_from_pools.is_some());
         if record.shared.host.is_none() {
             self.writer.reservations.remove(prefix, out);
-        } else if record
-            .wait
-            .as_ref()
-            .is_none_or(|wait| wait.taken_from_pools.is_none())
-            || record.shared.access != Access::Nobody
-        {
+        } else if !is_held {
             hold(self.writer.cluster, &mut record);
             self.writer.reservations.put(record, out);
         }
@@ -177,29 +185,22 @@ impl HostMerge<'_> {
 
     /// The new record of a handed-over reservation, if it changes. An older copy counts only where it is proof.
     pub(crate) fn merged_reservation(&self, old: &Reservation) -> Option<ReservationRecord> {
-        let (cluster, known) = (
-            self.writer.cluster,
-            self.writer.reservations.get(&old.prefix),
-        );
+        let cluster = self.writer.cluster;
+        let known = self.writer.reservations.get(&old.prefix);
         let mut record = known
             .cloned()
             .unwrap_or_else(|| ReservationRecord::new(old.prefix, LinkId(0), cluster.applied));
-        let is_taken = self
-            .writer
-            .leases
-            .overlapping(old.prefix)
-            .any(|lease| is_certain(cluster, &lease))
-            || self
-                .writer
-                .reservations
-                .overlapping(old.prefix)
-                .any(is_served);
+
+        // Decide whether the reservation can keep the access that the copy shows, and whether it
+        // must wait for other clients' leases.
+        let is_taken = self.is_taken(old.prefix);
         let (is_usable, waits) = match old.access {
             _ if old.host.is_none() || old.host != record.shared.host => (false, true),
             Access::Open => (!is_taken, is_taken),
             Access::Only(_) => (true, is_taken || !record.is_port()),
             Access::Nobody | Access::Paused(_) => (false, true),
         };
+
         let mut confirmation = credited(self.as_of, old.confirmation);
         let is_newest = self.is_newest_at(&reservation_position(old.prefix));
         let is_proof =
@@ -207,10 +208,12 @@ impl HostMerge<'_> {
         if is_served(&record) || !(is_newest || is_proof) {
             return None;
         }
+
         if !is_usable {
             hold(cluster, &mut record);
             return Some(record);
         }
+
         // A line that the rows or an older copy name may have lost the reservation since.
         let keeps_holder = !is_newest
             && record.shared.confirmation.is_confirmed()
@@ -220,19 +223,17 @@ impl HostMerge<'_> {
         } else if waits {
             hold(cluster, &mut record);
         } else {
-            (record.wait, record.contender, record.assigned_since) = (None, None, None);
+            record.wait = None;
+            record.contender = None;
+            record.assigned_since = None;
             record.shared.lease = None;
         }
+
         record.allow(old.access.clone(), cluster.applied);
-        if cluster.format >= FORMAT_SUBSCRIBERS && !keeps_holder {
-            record.shared.holder.clone_from(&old.holder);
-            // This cluster may number its links differently.
-            if let Some(holder) = &mut record.shared.holder
-                && record.link != ANY_LINK
-            {
-                Arc::make_mut(holder).binding.link = record.link;
-            }
+        if !keeps_holder {
+            copy_holder(cluster, &mut record, old);
         }
+
         let lease = old
             .lease
             .as_deref()
@@ -248,10 +249,23 @@ impl HostMerge<'_> {
         {
             shared.lease = Some(Arc::new(lease));
         }
-        (shared.confirmation, shared.bounds) = (confirmation, shared.bounds.at_least(old.bounds));
+
+        shared.confirmation = confirmation;
+        shared.bounds = shared.bounds.at_least(old.bounds);
         (known != Some(&record)).then_some(record)
     }
 
+    /// Whether a client certainly has a lease that overlaps this prefix.
+    fn is_taken(&self, prefix: Prefix) -> bool {
+        let writer = &self.writer;
+        writer
+            .leases
+            .overlapping(prefix)
+            .any(|lease| is_certain(writer.cluster, &lease))
+            || writer.reservations.overlapping(prefix).any(is_served)
+    }
+
+    /// A handed-over fixed lease with this cluster's link id and times.
     fn fixed_lease(&self, record: &ReservationRecord, old: &Lease) -> Lease {
         let now = self.writer.cluster.time;
         let is_roaming = record.link == ANY_LINK && record.shared.host.is_some();
@@ -264,7 +278,8 @@ impl HostMerge<'_> {
             .shared
             .lease
             .as_ref()
-            .filter(|kept| (&kept.binding.duid, kept.state) == (&old.binding.duid, old.state));
+            .filter(|kept| kept.binding.duid == old.binding.duid && kept.state == old.state);
+
         Lease {
             prefix: record.shared.prefix,
             binding: BindingKey {
@@ -286,6 +301,21 @@ impl HostMerge<'_> {
     }
 }
 
+/// Restricts a reservation to the line that its handed-over copy names, if any.
+fn copy_holder(cluster: &Cluster, record: &mut ReservationRecord, old: &Reservation) {
+    if cluster.format < FORMAT_SUBSCRIBERS {
+        return;
+    }
+
+    record.shared.holder.clone_from(&old.holder);
+    // This cluster may number its links differently.
+    if let Some(holder) = &mut record.shared.holder
+        && record.link != ANY_LINK
+    {
+        Arc::make_mut(holder).binding.link = record.link;
+    }
+}
+
 /// Stores the result of [`HostMerge::merged_reservation`].
 pub(crate) fn put_reservation(
     writer: &mut HostWriter<'_>,
@@ -303,6 +333,7 @@ pub(crate) fn put_reservation(
             writer.reservations.put(other, out);
         }
     }
+
     if let Some(lease) = &record.shared.lease {
         let before = writer.reservations.fixed_lease(prefix).cloned();
         record_lease_change(
@@ -314,6 +345,7 @@ pub(crate) fn put_reservation(
             lease,
         );
     }
+
     writer.reservations.put(record, out);
 }
 

@@ -13,16 +13,20 @@ use crate::machine::rules::leases::update::without_foreign_key;
 use crate::machine::rules::leases::writer::LeaseWriter;
 use crate::machine::rules::ranges::selection::held_by_others;
 use crate::machine::rules::time_shift::TimeShift;
-use crate::machine::tables::AsOf;
+use crate::machine::tables::{AsOf, Cluster};
 use leasehold_model::pool::Pool;
 use leasehold_model::session::{Handover, Span};
 use leasehold_proto::lease::{Confirmation, Lease, LeaseState, LeaseUpdate, UpdateKind};
 use leasehold_proto::types::{BindingKey, Epoch, LogIndex, Prefix};
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 /// Bounds the work for one part. The other addresses stay blocked until the handover is complete.
 const FREED_MAX: usize = 16_384;
+
+/// Maximum records scanned to check whether another pool holds an address.
+const SCAN_MAX: usize = 16;
 
 /// Partners convert the same expiry to slightly different times. The safety margin covers the difference.
 const SHIFT_TOLERANCE: Duration = Duration::from_secs(1);
@@ -38,14 +42,19 @@ pub(crate) fn record_all(
 ) -> Vec<Span> {
     let cluster = writer.cluster;
     let is_news = as_of > cluster.old_frontends.succession.rows;
+
     let mut unrecorded = BTreeMap::new();
     for old in &part.leases {
-        let (prefix, valid_until) = (old.prefix, shift.apply(old.valid_until));
+        let prefix = old.prefix;
+        let valid_until = shift.apply(old.valid_until);
         let confirmation = match credited(as_of, part.confirmation) {
             hint if hint.awaits_renewal() && valid_until <= cluster.time => Confirmation::Outdated,
             credited => credited,
         };
-        if confirmation >= Confirmation::Outdated && !cluster.old_promises_may_hold_at(prefix) {
+
+        // An outdated lease only blocks its address, which is pointless once the wait is over.
+        let is_outdated = confirmation >= Confirmation::Outdated;
+        if is_outdated && !cluster.old_promises_may_hold_at(prefix) {
             continue;
         }
         let offering = cluster
@@ -53,67 +62,95 @@ pub(crate) fn record_all(
             .iter()
             .flat_map(|network| network.pools_at(prefix))
             .find(|pool| pool.range_of(prefix).is_some());
-        if confirmation >= Confirmation::Outdated
-            && offering.is_some_and(|pool| may_be_reassigned(writer, pool, prefix))
-        {
+        if is_outdated && offering.is_some_and(|pool| may_be_reassigned(writer, pool, prefix)) {
             continue;
         }
 
         let pools = writer.pools;
         let pool = offering.or_else(|| Some(&*pools.get(&writer.leases.get(&prefix)?.pool)?.pool));
-        let is_recorded = pool
-            .filter(|pool| pool.kind == old.binding.kind)
-            .is_some_and(|pool| {
-                let update = LeaseUpdate {
-                    binding: BindingKey {
-                        link: pool.link,
-                        ..old.binding.clone()
-                    },
-                    valid_until,
-                    ack_until: shift.apply(old.ack_until),
-                    client_last_contact: shift.apply(old.client_last_contact).min(cluster.time),
-                    ..old.clone()
-                };
-                let state = match old.kind {
-                    UpdateKind::Promise => LeaseState::Active,
-                    UpdateKind::Decline => LeaseState::Abandoned,
-                    UpdateKind::Release | UpdateKind::Adopt => LeaseState::Released,
-                };
-                let rival = writer.leases.get(&prefix).filter(|known| {
-                    let is_same_line = cluster.format >= FORMAT_SUBSCRIBERS
-                        && is_same_assignment(cluster, known, &update);
-                    known.binding != update.binding
-                        && !is_same_line
-                        && known.state == LeaseState::Active
-                        && is_certain(cluster, known)
-                });
-                if let Some(rival) = rival
-                    && part.confirmation.is_confirmed()
-                {
-                    record_two_clients(writer, sender, &update, &rival, out);
-                }
-                let home = LeasePool {
-                    pool: pool.id,
-                    relationship: pool.relationship,
-                };
-                let update = without_foreign_key(writer, &update, home).unwrap_or(update);
-                let lease = Lease {
-                    state,
-                    confirmation,
-                    created: LogIndex(0),
-                    others_version: cluster.applied,
-                    ..fresh_lease(writer, Epoch::NONE, &update, home)
-                };
-                record(writer, lease, is_news, out)
-            });
-        if !is_recorded {
-            // One span for each range, or for a whole pool that no longer exists.
-            let group = (old.pool, offering.and_then(|pool| pool.range_of(prefix)));
-            let span: &mut Span = unrecorded.entry(group).or_insert((u128::MAX, 0));
-            *span = (span.0.min(prefix.bits()), span.1.max(prefix.last_bits()));
+        if let Some(pool) = pool
+            && pool.kind == old.binding.kind
+        {
+            let update = converted_update(cluster, old, pool, shift);
+            if let Some(rival) = rival_of(writer, &update)
+                && part.confirmation.is_confirmed()
+            {
+                record_two_clients(writer, sender, &update, &rival, out);
+            }
+
+            let lease = handed_over_lease(writer, update, pool, confirmation);
+            if record(writer, lease, is_news, out) {
+                continue;
+            }
         }
+
+        // The lease was not recorded. There is one span for each range, or for a whole pool that
+        // no longer exists.
+        let group = (old.pool, offering.and_then(|pool| pool.range_of(prefix)));
+        let span: &mut Span = unrecorded.entry(group).or_insert((u128::MAX, 0));
+        *span = (span.0.min(prefix.bits()), span.1.max(prefix.last_bits()));
     }
     unrecorded.into_values().collect()
+}
+
+/// A handed-over lease with this cluster's link id and times.
+fn converted_update(
+    cluster: &Cluster,
+    old: &LeaseUpdate,
+    pool: &Pool,
+    shift: TimeShift,
+) -> LeaseUpdate {
+    LeaseUpdate {
+        binding: BindingKey {
+            link: pool.link,
+            ..old.binding.clone()
+        },
+        valid_until: shift.apply(old.valid_until),
+        ack_until: shift.apply(old.ack_until),
+        client_last_contact: shift.apply(old.client_last_contact).min(cluster.time),
+        ..old.clone()
+    }
+}
+
+/// The lease of another client that certainly has the same address (R8).
+fn rival_of(writer: &LeaseWriter<'_>, update: &LeaseUpdate) -> Option<Arc<Lease>> {
+    let cluster = writer.cluster;
+    let known = writer.leases.get(&update.prefix)?;
+
+    let is_same_line =
+        cluster.format >= FORMAT_SUBSCRIBERS && is_same_assignment(cluster, &known, update);
+    let is_rival = known.binding != update.binding
+        && !is_same_line
+        && known.state == LeaseState::Active
+        && is_certain(cluster, &known);
+    is_rival.then_some(known)
+}
+
+/// The record of a handed-over lease. Its `created` of 0 makes it wait for the lost cluster (R11).
+fn handed_over_lease(
+    writer: &LeaseWriter<'_>,
+    update: LeaseUpdate,
+    pool: &Pool,
+    confirmation: Confirmation,
+) -> Lease {
+    let state = match update.kind {
+        UpdateKind::Promise => LeaseState::Active,
+        UpdateKind::Decline => LeaseState::Abandoned,
+        UpdateKind::Release | UpdateKind::Adopt => LeaseState::Released,
+    };
+    let home = LeasePool {
+        pool: pool.id,
+        relationship: pool.relationship,
+    };
+
+    let update = without_foreign_key(writer, &update, home).unwrap_or(update);
+    Lease {
+        state,
+        confirmation,
+        created: LogIndex(0),
+        others_version: writer.cluster.applied,
+        ..fresh_lease(writer, Epoch::NONE, &update, home)
+    }
 }
 
 /// Whether a session of this cluster may have assigned an address without having reported it. A record of an ended
@@ -140,10 +177,12 @@ fn record(
     is_news: bool,
     out: &mut Applied,
 ) -> bool {
-    let (cluster, prefix) = (writer.cluster, lease.prefix);
+    let cluster = writer.cluster;
+    let prefix = lease.prefix;
     if writer.reservations.blocks(prefix) {
         return !lease.confirmation.is_confirmed() && writer.reservations.get(&prefix).is_some();
     }
+
     if let Some(known) = &writer.leases.get(&prefix) {
         // An operator's quarantine since the restore is newer than any handover.
         let is_quarantined = known.state == LeaseState::Abandoned
@@ -159,41 +198,54 @@ fn record(
             }
             return true;
         }
-        if (&known.binding, known.state) == (&lease.binding, lease.state) {
-            lease.state_since = known.state_since;
-            lease.valid = lease.valid.max(known.valid);
-            if known.confirmation.is_confirmed() {
-                lease.valid_until = lease.valid_until.max(known.valid_until);
-            }
-            // R3: another frontend may be confirming the lease, with a promise that relies on the recorded time.
-            let may_be_renewed =
-                cluster.format >= FORMAT_HANDOVER_KEEPS_ACKS && known.confirmation.awaits_renewal();
-            if known.confirmation.is_confirmed() || may_be_renewed {
-                lease.acked_until = lease.acked_until.max(known.acked_until);
-            }
+
+        if known.binding == lease.binding && known.state == lease.state {
+            keep_known_times(cluster, &mut lease, known);
         }
     } else {
-        // These have another prefix length.
-        let is_in_the_way = |other: &Lease| {
-            is_certain(cluster, other)
-                || other.state != LeaseState::Free && !lease.confirmation.is_confirmed()
-                || writer
-                    .pools
-                    .get(&other.pool)
-                    .is_some_and(|pool| pool.offers(other.prefix))
-        };
-        if writer
+        // Any overlapping records have another prefix length.
+        let is_blocked = writer
             .leases
             .overlapping(prefix)
-            .any(|other| is_in_the_way(&other))
-        {
+            .any(|other| is_in_the_way(writer, &other, &lease));
+        if is_blocked {
             return false;
         }
         free_overlapping(writer, prefix, out);
     }
+
     writer.registrar().end_registrations_in(&lease, out);
     writer.publish(lease, out);
     true
+}
+
+/// Keeps a handed-over lease from shortening the record of the same assignment.
+fn keep_known_times(cluster: &Cluster, lease: &mut Lease, known: &Lease) {
+    lease.state_since = known.state_since;
+    lease.valid = lease.valid.max(known.valid);
+    if known.confirmation.is_confirmed() {
+        lease.valid_until = lease.valid_until.max(known.valid_until);
+    }
+    if known.confirmation.is_confirmed() || may_be_renewed(cluster, known) {
+        lease.acked_until = lease.acked_until.max(known.acked_until);
+    }
+}
+
+/// R3: whether another frontend may be confirming a lease, with a promise that relies on the
+/// recorded `acked_until`.
+fn may_be_renewed(cluster: &Cluster, known: &Lease) -> bool {
+    cluster.format >= FORMAT_HANDOVER_KEEPS_ACKS && known.confirmation.awaits_renewal()
+}
+
+/// Whether an overlapping record must not be freed to make room for a handed-over lease.
+fn is_in_the_way(writer: &LeaseWriter<'_>, other: &Lease, lease: &Lease) -> bool {
+    let is_offered = writer
+        .pools
+        .get(&other.pool)
+        .is_some_and(|pool| pool.offers(other.prefix));
+    is_certain(writer.cluster, other)
+        || (other.state != LeaseState::Free && !lease.confirmation.is_confirmed())
+        || is_offered
 }
 
 /// Whether a handed-over lease is better evidence than the record of its address.
@@ -201,6 +253,7 @@ fn replaces(new: &Lease, known: &Lease, is_known_certain: bool, is_news: bool) -
     let is_same_client = new.binding == known.binding;
     let is_later = new.valid_until > known.valid_until + SHIFT_TOLERANCE;
     let is_declined = new.state == LeaseState::Abandoned;
+
     if known.state == LeaseState::Free {
         true
     } else if is_known_certain {
@@ -221,8 +274,8 @@ fn replaces(new: &Lease, known: &Lease, is_known_certain: bool, is_news: bool) -
     {
         is_news
     } else {
-        new.confirmation < known.confirmation && known.confirmation != Confirmation::Disputed
-            || new.confirmation == known.confirmation && is_later
+        (new.confirmation < known.confirmation && known.confirmation != Confirmation::Disputed)
+            || (new.confirmation == known.confirmation && is_later)
     }
 }
 
@@ -245,6 +298,7 @@ pub(crate) fn end_if_freed(
     let Some(lease) = writer.leases.get(&prefix).filter(|lease| is_freed(lease)) else {
         return false;
     };
+
     // As this cluster's own lease, it waits only for this cluster's sessions (R2).
     let lease = Lease {
         confirmation: Confirmation::Confirmed,
@@ -272,13 +326,14 @@ pub(crate) fn end_freed_in(
             .take_while(move |prefix| prefix.bits() >= first)
             .filter(move |prefix| prefix.last_bits() <= last)
     };
-    for prefix in owned
+    let prefixes: Vec<Prefix> = owned
         .iter()
         .flat_map(within)
         .take(FREED_MAX)
         .copied()
-        .collect::<Vec<_>>()
-    {
+        .collect();
+
+    for prefix in prefixes {
         end_if_freed(writer, prefix, as_of, out);
     }
 }
@@ -326,7 +381,7 @@ pub(crate) fn apply_handover_lease(
                 return true;
             }
             record.state == LeaseState::Reset
-                || record.state.is_revivable() && !record.confirmation.is_confirmed()
+                || (record.state.is_revivable() && !record.confirmation.is_confirmed())
         } else {
             record.state.awaits_freeing() || update.client_last_contact > record.client_last_contact
         };
@@ -334,17 +389,20 @@ pub(crate) fn apply_handover_lease(
             return true;
         }
     }
+
     let matching = pool_of_update(writer.cluster, writer.pools, update).filter(|state| {
         let pool = &state.pool;
         state.offers(update.prefix)
-            && (pool.kind, pool.link) == (update.binding.kind, update.binding.link)
+            && pool.kind == update.binding.kind
+            && pool.link == update.binding.link
     });
     let Some(state) = matching else { return false };
+
     let home = LeasePool {
         pool: state.pool.id,
         relationship: state.pool.relationship,
     };
-    let mut budget = 16;
+    let mut budget = SCAN_MAX;
     if held_by_others(
         writer.pools,
         writer.ranges,
@@ -356,9 +414,11 @@ pub(crate) fn apply_handover_lease(
     ) {
         return false;
     }
+
     if writer.reservations.at(update.prefix).next().is_some() {
         return !is_active;
     }
+
     let lease = Lease {
         // `Reset` stops the client from reviving an ended lease, because another frontend may know of a later
         // client.
@@ -372,6 +432,7 @@ pub(crate) fn apply_handover_lease(
         created: LogIndex(0),
         ..fresh_lease(writer, Epoch::NONE, update, home)
     };
+
     writer.registrar().end_registrations_in(&lease, out);
     writer.put(lease);
     writer.emit_lease(update, Audience::Relationship(home.relationship), out);

@@ -34,10 +34,9 @@ fn longest_promise(
             state.pool.longest_promise(limits.autonomy, limits.mclt),
         )
     });
-    of_pools.fold(
-        max_fixed_expiry_from_now(cluster, reservations).saturating_since(cluster.time),
-        Ord::max,
-    )
+    let of_reservations =
+        max_fixed_expiry_from_now(cluster, reservations).saturating_since(cluster.time);
+    of_pools.fold(of_reservations, Ord::max)
 }
 
 /// When every promise of an old session, reported or not, has run out, according to the restored rows.
@@ -54,6 +53,7 @@ pub(crate) fn expiry(
         .map(|state| state.worst_case_limits().mclt)
         .max()
         .unwrap_or_default();
+
     let acknowledged = leases
         .range(..)
         .map(|lease| lease.without_extra().acked_until)
@@ -65,6 +65,7 @@ pub(crate) fn expiry(
                 .timing()
                 .margin(until.saturating_since(cluster.time))
     });
+
     acknowledged.max(cluster.time + longest_promise(cluster, pools, reservations))
 }
 
@@ -88,6 +89,7 @@ pub(crate) fn cover_handover(cluster: &mut Cluster, header: &HandoverHeader, shi
         .apply(header.promises_until)
         .saturating_since(restored_at)
         .max(header.lead);
+
     let of_pools = header
         .network
         .pools
@@ -99,9 +101,12 @@ pub(crate) fn cover_handover(cluster: &mut Cluster, header: &HandoverHeader, shi
     );
 }
 
+/// Makes the overall wait last until at least `until`. After an override, only the time in which
+/// handovers are accepted grows.
 pub(super) fn extend(cluster: &mut Cluster, until: ClusterTime) {
     let end = &mut cluster.old_frontends.succession.accepts_until;
     *end = until.max(*end);
+
     let is_overridden = cluster.old_promises_until == ClusterTime::ZERO;
     if !is_overridden && cluster.network.is_some() {
         cluster.old_promises_until = *end;
@@ -109,17 +114,20 @@ pub(super) fn extend(cluster: &mut Cluster, until: ClusterTime) {
     cluster.touch(RowKey::Handover);
 }
 
-/// What a successor of this cluster would have to wait for, but could not learn from the frontends' other state.
+/// Whether sessions may use other limits in a pool than the network shows. A successor cannot tell
+/// which pool a lead belongs to, so limits that the network shows are left out of it.
+fn has_unseen_limits(cluster: &Cluster, state: &PoolState) -> bool {
+    cluster.format < FORMAT_POOL_WAITS
+        || state.is_unsettled()
+        || state.worst_case_limits() != PromiseLimits::of(&state.pool)
+}
+
+/// What a successor of this cluster would have to wait for, but could not learn from the frontends'
+/// other state.
 pub(crate) fn unseen(cluster: &Cluster, pools: &PoolTable) -> Unseen {
-    // The successor cannot tell which pool the lead belongs to, so it omits the limits that the network shows.
-    let is_unseen = |state: &&PoolState| {
-        cluster.format < FORMAT_POOL_WAITS
-            || state.is_unsettled()
-            || state.worst_case_limits() != PromiseLimits::of(&state.pool)
-    };
     let limits = pools
         .with_distinct_limits()
-        .filter(is_unseen)
+        .filter(|state| has_unseen_limits(cluster, state))
         .map(PoolState::worst_case_limits);
     Unseen {
         old_promises_until: cluster.old_promises_until,

@@ -14,9 +14,19 @@ use prost::Message;
 /// Below every real epoch, so that whichever session a frontend has is new enough.
 pub(super) const ANY_SESSION: Epoch = Epoch(1);
 
+/// Whether frontends hand their state over to a restored cluster.
+fn has_handover(cluster: &Cluster) -> bool {
+    cluster.format >= FORMAT_HANDOVER
+}
+
+/// Whether a restored cluster records which clusters it replaces (R11).
+fn tracks_predecessors(cluster: &Cluster) -> bool {
+    cluster.format >= FORMAT_RECOVERY
+}
+
 /// Processes the exported cluster row, before its identity and log index are cleared.
 pub(crate) fn record_old_cluster(cluster: &mut Cluster) {
-    if cluster.format >= FORMAT_RECOVERY {
+    if tracks_predecessors(cluster) {
         cluster.old_frontends.succession.predecessors = vec![cluster.id()];
         cluster.old_frontends.succession.rows = cluster.applied.into();
         cluster.touch(RowKey::Handover);
@@ -25,7 +35,7 @@ pub(crate) fn record_old_cluster(cluster: &mut Cluster) {
 
 /// Processes the exported state of an earlier handover.
 pub(crate) fn record_old_predecessors(cluster: &mut Cluster, row: &[u8]) -> Result<(), InvalidRow> {
-    if cluster.format >= FORMAT_RECOVERY {
+    if tracks_predecessors(cluster) {
         let row = v1::HandoverRow::decode(row)?;
         let earlier = row.succession.unwrap_or_default().predecessors;
         cluster
@@ -44,7 +54,7 @@ pub(crate) fn record_old_session(
     epoch: Epoch,
     row: &[u8],
 ) -> Result<(), InvalidRow> {
-    if cluster.format >= FORMAT_HANDOVER {
+    if has_handover(cluster) {
         let session = Session::from_row(&v1::SessionRow::decode(row)?)?;
         if !session.is_terminated() && !session.closed {
             cluster
@@ -77,7 +87,8 @@ pub(crate) fn record_old_range(
         Some(RangeUse::Closed(_)) => true,
         _ => false,
     };
-    if is_closed && cluster.format >= FORMAT_HANDOVER {
+
+    if is_closed && has_handover(cluster) {
         close_old_range(cluster, pools, range);
     }
 }
@@ -90,6 +101,7 @@ pub(super) fn close_old_range(cluster: &mut Cluster, pools: &PoolTable, range: R
     let Some((first, last)) = geometry.slots_of(range.index) else {
         return false;
     };
+
     cluster.old_frontends.closed.add(
         geometry.prefix_at(first).bits(),
         geometry.prefix_at(last).last_bits(),
@@ -108,19 +120,21 @@ pub(crate) fn await_old_frontends(
     let (Some(network), Some(identity)) = (&cluster.network, &cluster.identity) else {
         return;
     };
-    if cluster.format < FORMAT_HANDOVER {
+    if !has_handover(cluster) {
         return;
     }
+
     let later = Epoch::new(
         identity.incarnation.saturating_sub(1),
         sessions.epoch_counter + 1,
     );
     // A session that the rows show as ended may still be running, and reports whether it was superseded.
-    let later = if is_same_network || cluster.format < FORMAT_RECOVERY {
+    let later = if is_same_network || !tracks_predecessors(cluster) {
         later
     } else {
         ANY_SESSION
     };
+
     for name in network.listed_frontends() {
         cluster
             .old_frontends
@@ -128,6 +142,7 @@ pub(crate) fn await_old_frontends(
             .entry(name)
             .or_insert(OldFrontend::awaiting(later));
     }
+
     cluster.old_frontends.network_version = network.version;
     if is_same_network && !cluster.old_frontends.by_name.is_empty() {
         cluster.old_frontends.wait_ends = WaitEnd::Handover;

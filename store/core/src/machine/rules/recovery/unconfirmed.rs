@@ -9,10 +9,10 @@ use crate::machine::format::{FORMAT_RECOVERY, STEP_MAX};
 use crate::machine::outcome::Applied;
 use crate::machine::rules::leases::conflicts::record_dispute;
 use crate::machine::rules::leases::writer::LeaseWriter;
-use crate::machine::tables::{Cluster, LeaseTable, ReservationTable, RowKey};
+use crate::machine::tables::{Cluster, LeaseTable, ReservationRecord, ReservationTable, RowKey};
 use leasehold_model::session::Span;
 use leasehold_proto::lease::{Confirmation, Lease, LeaseState, LeaseUpdate, UpdateKind};
-use leasehold_proto::lifetimes::expires_at;
+use leasehold_proto::lifetimes::{Timing, expires_at};
 use leasehold_proto::sabotage::{Mechanism, is_off};
 use leasehold_proto::time::ClusterTime;
 use leasehold_proto::types::{Epoch, Prefix};
@@ -30,6 +30,38 @@ pub(crate) struct Evidence {
     pub(crate) same_hosts: bool,
 }
 
+impl Evidence {
+    fn trusts_renewals(self) -> bool {
+        self.trust_renewals || is_off(Mechanism::BackupAge)
+    }
+
+    /// Whether a restored reservation needs no confirmation.
+    fn confirms(self, record: &ReservationRecord) -> bool {
+        let is_vouched_for = self.same_hosts && changes_only_with_host(record);
+        (is_vouched_for && record.shared.confirmation.is_confirmed())
+            || is_off(Mechanism::UnconfirmedHosts)
+    }
+}
+
+/// A port reservation and a waiting one can change clients without any change to the hosts.
+fn changes_only_with_host(record: &ReservationRecord) -> bool {
+    !record.is_port() && record.wait.is_none()
+}
+
+/// Whether a restore leaves records unconfirmed.
+fn needs_confirmations(cluster: &Cluster) -> bool {
+    cluster.format >= FORMAT_RECOVERY && cluster.old_promises_may_hold()
+}
+
+/// Always true, except in a sabotage test.
+fn doubts_leases() -> bool {
+    !is_off(Mechanism::UnconfirmedLeases)
+}
+
+fn is_unexpired(lease: &Lease, now: ClusterTime, timing: &Timing) -> bool {
+    lease.state == LeaseState::Active && now < expires_at(lease.valid_until, lease.valid, timing)
+}
+
 /// Marks the records of a restore. Cluster time must still be that of the rows.
 pub(crate) fn mark_restored(
     cluster: &mut Cluster,
@@ -37,26 +69,24 @@ pub(crate) fn mark_restored(
     reservations: &mut ReservationTable,
     evidence: Evidence,
 ) {
-    if cluster.format < FORMAT_RECOVERY || !cluster.old_promises_may_hold() {
+    if !needs_confirmations(cluster) {
         return;
     }
-    let is_trusted = evidence.trust_renewals || is_off(Mechanism::BackupAge);
+
     // The lost cluster's time cannot have advanced by more than the age.
-    let (latest, timing) = (
-        cluster.time + evidence.age.unwrap_or_default(),
-        cluster.timing(),
-    );
-    let is_unexpired = |lease: &Lease| {
-        lease.state == LeaseState::Active
-            && latest < expires_at(lease.valid_until, lease.valid, &timing)
-    };
+    let latest = cluster.time + evidence.age.unwrap_or_default();
+    let timing = cluster.timing();
+
     // Doubts from an earlier restore remain, because the age counts only from the latest save.
     let doubt = |before: Confirmation, lease: Option<&Lease>| match lease {
-        _ if is_trusted && before != Confirmation::Disputed => Confirmation::Restored,
-        Some(lease) if is_unexpired(lease) => before.max(Confirmation::Restored),
+        _ if evidence.trusts_renewals() && before != Confirmation::Disputed => {
+            Confirmation::Restored
+        }
+        Some(lease) if is_unexpired(lease, latest, &timing) => before.max(Confirmation::Restored),
         _ => before.max(Confirmation::Outdated),
     };
-    if !is_off(Mechanism::UnconfirmedLeases) {
+
+    if doubts_leases() {
         let changed = leases.set_confirmations(|lease| match lease.state {
             LeaseState::Free => Confirmation::Confirmed,
             _ => doubt(lease.confirmation, Some(lease)),
@@ -65,12 +95,10 @@ pub(crate) fn mark_restored(
             cluster.touch(RowKey::Lease(prefix));
         }
     }
-    // A port reservation and a waiting one change clients without any change to the hosts.
-    let doubtful = reservations.iter().filter(|record| {
-        let is_vouched_for = evidence.same_hosts && !record.is_port() && record.wait.is_none();
-        !(is_vouched_for && record.shared.confirmation.is_confirmed()
-            || is_off(Mechanism::UnconfirmedHosts))
-    });
+
+    let doubtful = reservations
+        .iter()
+        .filter(|record| !evidence.confirms(record));
     for mut record in doubtful.cloned().collect::<Vec<_>>() {
         let shared = &mut record.shared;
         let lease = shared.lease.clone().or_else(|| leases.get(&shared.prefix));
@@ -96,6 +124,7 @@ pub(crate) fn vouch_for_leases(
         .take(STEP_MAX)
         .copied()
         .collect();
+
     for prefix in &step {
         if let Some(lease) = writer
             .leases
@@ -125,15 +154,14 @@ pub(crate) fn vouch_for_reservations(
         .take(STEP_MAX)
         .map(|r| r.prefix)
         .collect();
+
     for prefix in &step {
         let Some(mut record) = reservations.get(prefix).cloned() else {
             continue;
         };
         record.shared.confirmation = match record.shared.confirmation {
             Confirmation::Confirmed | Confirmation::Disputed => continue,
-            _ if vouch.same_network && !record.is_port() && record.wait.is_none() => {
-                Confirmation::Confirmed
-            }
+            _ if vouch.same_network && changes_only_with_host(&record) => Confirmation::Confirmed,
             Confirmation::Outdated if vouch.trust_renewals => Confirmation::Restored,
             _ => continue,
         };
@@ -205,7 +233,7 @@ pub(crate) fn record_fixed_disputes(
 /// Whether a record needs no further evidence. After the wait, no other client can hold its address.
 fn is_proved(cluster: &Cluster, prefix: Prefix, confirmation: Confirmation) -> bool {
     !cluster.old_promises_may_hold_at(prefix)
-        || confirmation == Confirmation::HandedOver && cluster.old_frontends.is_complete()
+        || (confirmation == Confirmation::HandedOver && cluster.old_frontends.is_complete())
 }
 
 fn lease_to_settle(cluster: &Cluster, leases: &LeaseTable) -> Option<(Prefix, Confirmation)> {
@@ -241,6 +269,7 @@ fn leases_past_their_wait(cluster: &Cluster, leases: &LeaseTable) -> impl Iterat
             .copied()
             .take_while(move |prefix| prefix.bits() >= first)
     };
+
     let spans = past_their_wait(cluster, !leases.unconfirmed().is_empty());
     spans
         .flat_map(within)
@@ -261,6 +290,7 @@ fn reservations_past_their_wait(
             .take_while(move |(other, at)| *other == doubt && at.bits() >= first)
             .map(|(_, at)| *at)
     };
+
     let spans = past_their_wait(cluster, !table.unconfirmed().is_empty());
     let spans = spans
         .flat_map(|span| [HandedOver, Restored, Outdated, Disputed].map(|doubt| (doubt, span)));
@@ -277,6 +307,7 @@ pub(crate) fn settle_leases(writer: &mut LeaseWriter<'_>, out: &mut Applied) {
     {
         confirm_lease(writer, prefix, out);
     }
+
     for _ in 0..STEP_MAX {
         let Some((prefix, confirmation)) = lease_to_settle(writer.cluster, writer.leases) else {
             return;
@@ -306,6 +337,7 @@ pub(crate) fn settle_reservations(
     {
         confirm_reservation(reservations, prefix, out);
     }
+
     for _ in 0..STEP_MAX {
         let Some(prefix) = reservation_to_settle(cluster, reservations) else {
             return;
@@ -320,24 +352,26 @@ pub(crate) fn next_due(
     leases: &LeaseTable,
     reservations: &ReservationTable,
 ) -> Option<ClusterTime> {
-    if cluster.restoring || leases.unconfirmed().is_empty() && reservations.unconfirmed().is_empty()
-    {
-        None
-    } else if lease_to_settle(cluster, leases).is_some()
+    let is_all_confirmed = leases.unconfirmed().is_empty() && reservations.unconfirmed().is_empty();
+    if cluster.restoring || is_all_confirmed {
+        return None;
+    }
+
+    let is_due = lease_to_settle(cluster, leases).is_some()
         || reservation_to_settle(cluster, reservations).is_some()
         || leases_past_their_wait(cluster, leases).next().is_some()
         || reservations_past_their_wait(cluster, reservations)
             .next()
-            .is_some()
-    {
-        Some(cluster.time)
-    } else {
-        let ends = cluster
-            .holds
-            .ends()
-            .map(|(_, end)| end)
-            .filter(|end| cluster.time < *end);
-        Some(ends.fold(cluster.old_promises_until, Ord::min))
-            .filter(|until| *until < ClusterTime::NEVER)
+            .is_some();
+    if is_due {
+        return Some(cluster.time);
     }
+
+    let next_end = cluster
+        .holds
+        .ends()
+        .map(|(_, end)| end)
+        .filter(|end| cluster.time < *end)
+        .fold(cluster.old_promises_until, Ord::min);
+    (next_end < ClusterTime::NEVER).then_some(next_end)
 }
