@@ -34,6 +34,15 @@ slots=${TEST_JOBS:-$((slots < 12 ? slots : 12))}
 [[ $slots =~ ^[1-9][0-9]*$ ]] || refuse "TEST_JOBS must be a number, not '$slots'."
 [[ $limit =~ ^[0-9]+[smh]?$ ]] || refuse "TEST_TIMEOUT must be a time such as 90s or 2m, not '$limit'."
 
+# The CPU time in seconds that a hypervisor has withheld from this machine.
+stolen_seconds() { awk -v hz="$(getconf CLK_TCK)" '/^cpu / { print int($9 / hz) }' /proc/stat; }
+
+# A cluster under load also fails its test if something else takes the CPU.
+describe_machine() { # stolen seconds before the test
+    echo "CPU time taken by the hypervisor during this test: $(($(stolen_seconds) - $1)) s. The busiest processes after it:"
+    ps -eo pcpu,etimes,comm --sort -pcpu 2>/dev/null | head -n 4 || true
+}
+
 # Runs one line of the list, and appends its result to the file `results`.
 run_test() { # name, directory, test binary or command
     local name=$1 directory=$2 started=$SECONDS status=0 result=FAILED
@@ -42,6 +51,8 @@ run_test() { # name, directory, test binary or command
     [[ $3 = /* ]] || command=(bash -c "$3")
     [ -d "${log%/*}" ] || mkdir -p "${log%/*}"
     cd "$directory"
+    local stolen=''
+    [ "$suite" = quick ] || stolen=$(stolen_seconds)
 
     # timeout starts a process group. Nothing in it may outlive the test.
     timeout --verbose --kill-after 10 "$limit" "${command[@]}" </dev/null >"$log" 2>&1 8>&- &
@@ -53,6 +64,7 @@ run_test() { # name, directory, test binary or command
     case $status in 0) result=ok ;; 124) result=TIMEOUT ;; esac
     # A test binary also succeeds if it has no such test, as after a rebuild during the run.
     [[ $result != ok || $3 != /* ]] || grep -qa '^test result: ok. 1 passed' "$log" || result=FAILED
+    [[ $result = ok || -z $stolen ]] || describe_machine "$stolen" >>"$log"
 
     local seconds=$((SECONDS - started))
     printf '%s\t%s\t%s\t%s\n' "$result" "$seconds" "$name" "$log" >>"$logs/results"
