@@ -17,6 +17,7 @@ pub fn peer_address(text: &str) -> Result<String, String> {
             .unwrap_or_else(|| "expected HOST:PORT or [IPV6]:PORT".to_owned());
         format!("invalid address `{text}`: {why}")
     };
+
     if let Ok(address) = text.parse::<SocketAddr>() {
         return if address.port() == 0 {
             Err(invalid())
@@ -24,6 +25,7 @@ pub fn peer_address(text: &str) -> Result<String, String> {
             Ok(text.to_owned())
         };
     }
+
     let (host, port) = text.rsplit_once(':').ok_or_else(invalid)?;
     let is_valid_host = !host.is_empty()
         && host
@@ -44,6 +46,7 @@ fn diagnose_address(text: &str) -> Option<String> {
     if !is_number || host.is_empty() {
         return None;
     }
+
     let inside = host
         .strip_prefix('[')
         .and_then(|host| host.strip_suffix(']'));
@@ -60,10 +63,12 @@ fn diagnose_address(text: &str) -> Option<String> {
         };
         return Some(format!("{address} {why}"));
     }
+
     // Without brackets, the part after the last colon may belong to the IPv6 address.
     if inside.is_none() && host.contains(':') {
         return None;
     }
+
     match port.parse::<u16>() {
         Ok(0) => Some("port 0 is out of range (1 to 65535)".to_owned()),
         Ok(_) => None,

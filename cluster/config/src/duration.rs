@@ -20,6 +20,7 @@ pub fn parse_duration(text: &str) -> Result<Duration, String> {
         .unwrap_or(text.len());
     let (number, unit) = text.split_at(split);
     let unit = unit.trim();
+
     let factor = UNITS
         .iter()
         .find(|(name, _)| *name == unit)
@@ -51,6 +52,7 @@ pub fn format_duration(duration: Duration) -> String {
     if ms == 0 {
         return "0s".to_owned();
     }
+
     let (unit, factor) = UNITS
         .into_iter()
         .find(|(_, factor)| ms.is_multiple_of(*factor))
@@ -63,12 +65,14 @@ pub(crate) fn parse_lifetime(text: &str) -> Result<Lifetime, String> {
     if text == "infinite" {
         return Ok(Lifetime::INFINITE);
     }
+
     let duration = parse_duration(text)?;
     if duration.subsec_millis() != 0 {
         return Err(format!(
             "invalid lifetime `{text}`: DHCPv6 does not support fractions of a second"
         ));
     }
+
     match u32::try_from(duration.as_secs()) {
         Ok(secs) if secs != u32::MAX => Ok(Lifetime::from_wire(secs)),
         _ => Err(format!(

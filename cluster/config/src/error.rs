@@ -59,16 +59,24 @@ impl ConfigErrors {
 
 /// Formats the first errors and the first warnings, one per line, and counts the rest.
 pub fn lines(errors: &[ConfigError]) -> String {
-    let (mut lines, mut counts) = (Vec::new(), [0, 0]);
+    let mut lines = Vec::new();
+    let mut error_count = 0;
+    let mut warning_count = 0;
     for error in errors {
-        let count = &mut counts[usize::from(error.is_warning)];
+        let count = if error.is_warning {
+            &mut warning_count
+        } else {
+            &mut error_count
+        };
         *count += 1;
         if *count <= PRINTED_MAX {
             lines.push(error.to_string());
         }
     }
+
     if lines.len() < errors.len() {
-        let at_least = if counts[0] >= ERRORS_MAX {
+        // Errors beyond `ERRORS_MAX` were never recorded, so the total is unknown.
+        let at_least = if error_count >= ERRORS_MAX {
             "at least "
         } else {
             ""

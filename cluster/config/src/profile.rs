@@ -57,7 +57,9 @@ fn read<'d>(mut root: Table<'d>, problems: &'d Problems<'d>) -> Option<AdminProf
         );
         return None;
     };
-    let (has_store, at) = (admin.has("store"), admin.offset("store"));
+
+    let has_store = admin.has("store");
+    let at = admin.offset("store");
     let store = admin.list("store", peer_address);
     if store.is_empty() {
         let what = if has_store {
@@ -71,10 +73,12 @@ fn read<'d>(mut root: Table<'d>, problems: &'d Problems<'d>) -> Option<AdminProf
             format!("{what}; list the store nodes, such as [\"store-1:7547\"]"),
         );
     }
+
     let refuse_lease_loss = admin
         .bool("refuse_lease_loss")
         .is_some_and(|flag| flag.value);
     admin.finish();
+
     let addresses: Vec<(String, Located<String>)> = store
         .iter()
         .map(|address| ("admin.store".to_owned(), address.clone()))
@@ -88,6 +92,7 @@ fn read<'d>(mut root: Table<'d>, problems: &'d Problems<'d>) -> Option<AdminProf
         },
     );
     root.finish();
+
     Some(AdminProfile {
         store: store.into_iter().map(|address| address.value).collect(),
         refuse_lease_loss,

@@ -19,6 +19,7 @@ pub fn read_security(
 ) -> Option<SecurityConfig> {
     let insecure = root.bool("insecure_loopback");
     let tls = root.table("tls");
+
     match (insecure.filter(|flag| flag.value), tls) {
         (Some(flag), Some(tls)) => {
             problem(
@@ -64,11 +65,13 @@ pub fn read_tls(mut table: Table<'_>, source: &Source) -> Option<TlsFiles> {
             Ok(source.resolve(text))
         }
     };
+
     let ca = table.required("ca", "specify the cluster's CA certificate file", path);
     let cert = table.required("cert", "specify this node's certificate file", path);
     let key = table.required("key", "specify this node's private key file", path);
     let crl = table.parsed("crl", path);
     table.finish();
+
     Some(TlsFiles {
         ca: ca?.value,
         cert: cert?.value,

@@ -90,6 +90,7 @@ impl InvalidFields {
         if self.paths.is_empty() {
             return false;
         }
+
         let (item, key) = path.rsplit_once('.').unwrap_or(("", path));
         let same_item = |keys: &[&str]| {
             keys.iter()
@@ -101,6 +102,7 @@ impl InvalidFields {
         let causes = CAUSES
             .iter()
             .find(|((table, key), _)| kind == format!("{table}.{key}"));
+
         self.paths.contains(path)
             || (SHAPE.contains(&key) && same_item(&SHAPE))
             || (kind.starts_with("host.")

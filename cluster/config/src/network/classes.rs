@@ -96,6 +96,7 @@ impl NetworkReader {
     pub(super) fn read_class(&mut self, mut table: Table<'_>) {
         let mut locations = Locations::new(&table);
         let name = self.name(&mut table, "name", "specify a name for the class");
+
         let has_test = table.has("architecture") || TESTS.iter().any(|test| table.has(test.key));
         for key in TESTS.iter().map(|test| test.key).chain(["architecture"]) {
             if table.is_empty_list(key) {
@@ -106,13 +107,15 @@ impl NetworkReader {
                 );
             }
         }
+
         let mut class = v1::Class {
             name,
             tests: read_tests(&mut table),
             ..v1::Class::default()
         };
-        // An unparsable test still counts, so that the class is not also reported as having none.
+        // If every test failed to parse, the class must not also be reported as having none.
         self.incomplete |= has_test && class.tests.is_empty();
+
         let non_empty = |text: &str| match text.trim() {
             "" => Err("must not be empty; specify a value or omit the key".to_owned()),
             text => Ok(text.to_owned()),
@@ -125,6 +128,7 @@ impl NetworkReader {
         class.preference = value(&mut table, "preference", Notation::Number(0, 255)).map(narrow);
         class.limits = read_table(table.table("limits"), LIMITS);
         class.options = self.read_options(table.table("options"), &mut locations);
+
         table.finish();
         self.classes.push(locations);
         self.wire.classes.push(class);
@@ -141,6 +145,7 @@ fn read_tests(table: &mut Table<'_>) -> Vec<v1::ClientTest> {
             });
         }
     };
+
     for test in TESTS {
         let values = table.one_or_list(test.key, test.parse);
         if test.field == v1::ClientField::Duid {
@@ -153,6 +158,7 @@ fn read_tests(table: &mut Table<'_>) -> Vec<v1::ClientTest> {
             values.into_iter().map(|value| value.value).collect(),
         );
     }
+
     let architectures = table.numbers("architecture", 0, u16::MAX.into());
     let bytes = |number: u64| {
         u16::try_from(number)

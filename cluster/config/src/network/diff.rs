@@ -45,6 +45,7 @@ pub fn resolve_against(
     mut new: v1::Network,
 ) -> Result<Network, Vec<NetworkError>> {
     complete(&mut new, Some(old));
+
     for relationship in new
         .relationships
         .iter_mut()
@@ -58,6 +59,7 @@ pub fn resolve_against(
             relationship.server_duid.clone_from(&old.server_duid);
         }
     }
+
     Network::from_wire(&new)
 }
 
@@ -115,10 +117,8 @@ impl<'a> Place<'a> {
         new: Option<Value>,
         text: &str,
     ) -> Difference {
-        let (name, text) = (
-            self.name.map(str::to_owned),
-            sanitize(&format!("{}{text}", self.label)),
-        );
+        let name = self.name.map(str::to_owned);
+        let text = sanitize(&format!("{}{text}", self.label));
         Difference {
             change,
             kind: self.kind,
@@ -172,14 +172,17 @@ pub fn differences(old: &Network, new: &Network) -> Vec<String> {
 
 /// Returns the differences in file order.
 pub fn compare(old: &Network, new: &Network) -> Vec<Difference> {
-    let (old, new) = (network_table(old), network_table(new));
+    let old = network_table(old);
+    let new = network_table(new);
     let mut found = Vec::new();
+
     diff_options(
         &Place::new("options", None, String::new()),
         old.get("options"),
         new.get("options"),
         &mut found,
     );
+
     for section in SECTIONS {
         let place = Place::new(section, None, format!("{section}: "));
         match (old.get(section), new.get(section)) {
@@ -188,11 +191,14 @@ pub fn compare(old: &Network, new: &Network) -> Vec<Difference> {
             (old, new) => diff_tables(&place, table(old), table(new), &mut found),
         }
     }
+
     for (kind, label, is_ordered) in ITEMS {
-        let (mut old, new) = (items(&old, kind), items(&new, kind));
+        let mut old = items(&old, kind);
+        let new = items(&new, kind);
         if kind == "pool" {
             match_renamed_pools(&mut old, &new, &mut found);
         }
+
         let by_name: BTreeMap<&String, &Table> =
             old.iter().map(|(name, item)| (name, *item)).collect();
         let names: BTreeSet<&String> = new.iter().map(|(name, _)| name).collect();
@@ -206,6 +212,7 @@ pub fn compare(old: &Network, new: &Network) -> Vec<Difference> {
                 None => found.push(place(name.as_str()).added(item)),
             }
         }
+
         let before = old
             .iter()
             .map(|(name, _)| name)
@@ -241,12 +248,15 @@ fn match_renamed_pools(
             .map(|(name, _)| name.clone())
             .collect::<BTreeSet<_>>()
     };
-    let (before, after) = (names(old), names(new));
+
+    let before = names(old);
+    let after = names(new);
     let added: BTreeMap<_, _> = new
         .iter()
         .filter(|(name, _)| !before.contains(name))
         .map(|(name, pool)| (identity(pool), name))
         .collect();
+
     for (name, pool) in old.iter_mut().filter(|(name, _)| !after.contains(name)) {
         if let Some(new_name) = added.get(&identity(pool)) {
             let place = Place::new(
@@ -301,7 +311,8 @@ fn diff_tables(place: &Place<'_>, old: &Table, new: &Table, found: &mut Vec<Diff
         .keys()
         .chain(new.keys().filter(|key| !old.contains_key(*key)))
     {
-        let (old, new) = (old.get(key), new.get(key));
+        let old = old.get(key);
+        let new = new.get(key);
         let label = key.replace('_', " ");
         if key == "options" {
             diff_options(&place.at(key, ""), old, new, found);
@@ -325,13 +336,19 @@ fn diff_options(
     new: Option<&Value>,
     found: &mut Vec<Difference>,
 ) {
-    let mut forced = |old: Option<&Value>, new: Option<&Value>| {
-        if old != new {
-            found.push(place.at("force", "forced options").changed(old, new));
-        }
-    };
-    let (old, new) = (table(old), table(new));
-    forced(old.get("force"), new.get("force"));
+    let old = table(old);
+    let new = table(new);
+
+    let old_forced = old.get("force");
+    let new_forced = new.get("force");
+    if old_forced != new_forced {
+        found.push(
+            place
+                .at("force", "forced options")
+                .changed(old_forced, new_forced),
+        );
+    }
+
     let values = Place {
         key: place.key.clone(),
         label: format!("{}option ", place.label),
@@ -345,7 +362,8 @@ fn diff_values(place: &Place<'_>, old: &Table, new: &Table, found: &mut Vec<Diff
         .keys()
         .chain(new.keys().filter(|key| !old.contains_key(*key)))
     {
-        let (old, new) = (old.get(key), new.get(key));
+        let old = old.get(key);
+        let new = new.get(key);
         if old == new || key == "force" {
             continue;
         }
@@ -374,8 +392,9 @@ fn change(old: Option<&Value>, new: Option<&Value>) -> String {
         let value = |value: Option<&Value>| value.map_or_else(|| "none".to_owned(), text);
         return format!(" {} → {}", value(old), value(new));
     };
-    let (before, after): (BTreeSet<&String>, BTreeSet<&String>) =
-        (old.iter().collect(), new.iter().collect());
+
+    let before: BTreeSet<&String> = old.iter().collect();
+    let after: BTreeSet<&String> = new.iter().collect();
     let added = new
         .iter()
         .filter(|item| !before.contains(item))
@@ -385,6 +404,7 @@ fn change(old: Option<&Value>, new: Option<&Value>) -> String {
         .filter(|item| !after.contains(item))
         .map(|item| format!("{item} removed"));
     let parts: Vec<String> = added.chain(removed).collect();
+
     if parts.is_empty() {
         format!(": changed to {}", new.join(", "))
     } else {

@@ -8,7 +8,7 @@ use leasehold_proto::time::Lifetime;
 use leasehold_proto::v1::{self, ConflictResolution, NameUpdates};
 use serde::Serialize;
 
-use super::keys::value;
+use super::keys::{narrow, value};
 use super::location::Locations;
 use super::reader::NetworkReader;
 use super::values::parse_prefix;
@@ -54,10 +54,13 @@ fn read_keyword(
 pub(super) fn read_names(table: Option<Table<'_>>, locations: &mut Locations) -> Option<v1::Names> {
     let mut table = table?;
     locations.add("names.", &table);
-    let [domain, prefix, rule] = ["domain", "prefix", "rule"]
-        .map(|key| table.string(key).map(|text| text.value).unwrap_or_default());
-    let [replace, unasked] =
-        ["replace", "unasked"].map(|key| table.bool(key).is_some_and(|flag| flag.value));
+
+    let mut string = |key| table.string(key).map(|text| text.value).unwrap_or_default();
+    let domain = string("domain");
+    let prefix = string("prefix");
+    let rule = string("rule");
+    let replace = table.bool("replace").is_some_and(|flag| flag.value);
+    let unasked = table.bool("unasked").is_some_and(|flag| flag.value);
     let update = read_keyword(&mut table, "update", UPDATES);
     let conflict_resolution = read_keyword(&mut table, "conflict_resolution", CONFLICT_RESOLUTIONS);
     let forbidden = table
@@ -65,11 +68,10 @@ pub(super) fn read_names(table: Option<Table<'_>>, locations: &mut Locations) ->
         .into_iter()
         .map(|label| label.value)
         .collect();
-    let [ttl_min_secs, ttl_max_secs] = ["ttl_min", "ttl_max"].map(|key| {
-        value(&mut table, key, Notation::Seconds(1))
-            .map_or(0, |secs| secs.try_into().unwrap_or(u32::MAX))
-    });
+    let ttl_min_secs = value(&mut table, "ttl_min", Notation::Seconds(1)).map_or(0, narrow);
+    let ttl_max_secs = value(&mut table, "ttl_max", Notation::Seconds(1)).map_or(0, narrow);
     table.finish();
+
     Some(v1::Names {
         domain,
         prefix,
@@ -112,9 +114,12 @@ impl NamesText {
             .into_iter()
             .find(|(_, update)| *update == names.update())
             .unwrap_or(UPDATES[0]);
+
+        // The default, which comes first, is not written.
         let conflict_resolution = CONFLICT_RESOLUTIONS[1..]
             .iter()
             .find_map(|(keyword, mode)| (*mode == names.conflict_resolution()).then_some(*keyword));
+
         let v1::Names {
             domain,
             prefix,
@@ -128,6 +133,7 @@ impl NamesText {
         } = names;
         let [ttl_min, ttl_max] = [ttl_min_secs, ttl_max_secs]
             .map(|secs| (secs > 0).then(|| lifetime_text(Lifetime::from_wire(secs))));
+
         Self {
             domain,
             prefix,
@@ -146,6 +152,7 @@ impl NamesText {
 impl NetworkReader {
     pub(super) fn read_zone(&mut self, mut table: Table<'_>) {
         self.zones.push(Locations::new(&table));
+
         let name = table.required(
             "name",
             "specify the zone name, or a prefix for a reverse zone",
@@ -159,6 +166,7 @@ impl NetworkReader {
             .collect();
         let key = table.string("key").map(|key| key.value).unwrap_or_default();
         table.finish();
+
         self.wire.zones.push(v1::Zone {
             name: name.map(|name| name.value).unwrap_or_default(),
             servers,
@@ -171,6 +179,7 @@ fn zone_name(text: &str) -> Result<String, String> {
     if !text.contains(':') {
         return Ok(text.strip_suffix('.').unwrap_or(text).to_ascii_lowercase());
     }
+
     let prefix = parse_prefix(text)?;
     if !prefix.len_bits().is_multiple_of(4) {
         return Err(format!(

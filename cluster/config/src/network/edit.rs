@@ -30,6 +30,8 @@ pub fn edit_link(
     let mut pools = link
         .as_ref()
         .map_or(Vec::new(), |link| list(link, "pool").to_vec());
+
+    // Relationships must not list pools that the link no longer has.
     let before = find(&old, name).unwrap_or_default();
     let is_removed = |listed: &Value| {
         let has = |pools: &[Value]| pools.iter().any(|pool| pool_name(pool, name) == *listed);
@@ -59,6 +61,7 @@ pub fn edit_link(
         pool["link"] = name.into();
     }
     replace(&mut new, "pool", |pool| pool["link"] == name, separate);
+
     if let Some(link) = &mut link {
         set(link, "pool", pools);
     }
@@ -80,23 +83,11 @@ pub fn without_file(
     found: &[ConfigError],
 ) -> Vec<String> {
     let parsed = parse(files).unwrap_or_default();
-    let describe = |found: &ConfigError| {
-        let (table, key) = found.field.split_once('.').unwrap_or((&found.field, ""));
-        let (kind, number) = table.trim_end_matches(']').split_once('[')?;
-        let file = files
-            .iter()
-            .position(|file| found.file == std::path::Path::new(&file.name))?;
-        let item =
-            list(parsed.get(file)?, kind).get(number.parse::<usize>().ok()?.checked_sub(1)?)?;
-        Some(match (kind, item["name"].as_str()) {
-            ("link", own) if own == name => key.to_owned(),
-            ("pool", _) if item["link"].as_str() == name => format!("pool.{key}"),
-            (_, own) => format!("{kind} `{}`: {key}", own.unwrap_or_default()),
-        })
-    };
+
     let mut lines = Vec::new();
     for found in found {
-        let field = describe(found).unwrap_or_else(|| found.field.clone());
+        let field =
+            describe_field(files, &parsed, name, found).unwrap_or_else(|| found.field.clone());
         let field = field.trim_end_matches(['.', ':', ' ']);
         lines.push(if field.is_empty() {
             found.message.clone()
@@ -105,6 +96,30 @@ pub fn without_file(
         });
     }
     lines
+}
+
+/// Turns a field such as `link[2].prefixes` into one that makes sense without the file: only the key for the link
+/// `name` and its pools, and the item's name for anything else. `parsed` holds the values of `files`.
+fn describe_field(
+    files: &[v1::SourceFile],
+    parsed: &[Value],
+    name: Option<&str>,
+    found: &ConfigError,
+) -> Option<String> {
+    let (table, key) = found.field.split_once('.').unwrap_or((&found.field, ""));
+    let (kind, number) = table.trim_end_matches(']').split_once('[')?;
+    let index = number.parse::<usize>().ok()?.checked_sub(1)?;
+
+    let file = files
+        .iter()
+        .position(|file| found.file == std::path::Path::new(&file.name))?;
+    let item = list(parsed.get(file)?, kind).get(index)?;
+
+    Some(match (kind, item["name"].as_str()) {
+        ("link", own) if own == name => key.to_owned(),
+        ("pool", _) if item["link"].as_str() == name => format!("pool.{key}"),
+        (_, own) => format!("{kind} `{}`: {key}", own.unwrap_or_default()),
+    })
 }
 
 /// The `[options]` table as it is written.
@@ -121,8 +136,10 @@ pub fn edit_options(
     options: Map<String, Value>,
 ) -> Result<Vec<v1::SourceFile>, String> {
     let old = parse(files)?;
-    let (mut new, mut options) = (old.clone(), Value::from(options));
+    let mut new = old.clone();
+    let mut options = Value::from(options);
     remove_nulls(&mut options);
+
     let file = file_with(&old, |file| file.get("options").is_some());
     if options != Value::from(Map::new()) || old[file].get("options").is_some() {
         new[file]["options"] = options;
@@ -139,6 +156,7 @@ pub fn edit_like(
 ) -> Result<Vec<v1::SourceFile>, String> {
     let old = parse(files)?;
     let mut new = old.clone();
+
     for key in changed_keys(before, after) {
         if [
             "link",
@@ -157,9 +175,11 @@ pub fn edit_like(
             patch(&mut new[file], key, before, after);
         }
     }
+
     write(files, &old, &new)
 }
 
+/// The index of the first file that satisfies `has`, or else of the main file.
 fn file_with(files: &[Value], has: impl Fn(&Value) -> bool) -> usize {
     files.iter().position(has).unwrap_or(0)
 }
@@ -200,6 +220,7 @@ fn patch_tables(files: &mut [Value], key: &str, before: &[Value], after: &[Value
                 .map(|table| (table["name"].to_string(), table)),
         )
     });
+
     // Returns false if the table has been removed.
     let patch_table = |name: String, table: &mut Value| {
         let Some(old) = before.get(&name) else {
@@ -213,12 +234,15 @@ fn patch_tables(files: &mut [Value], key: &str, before: &[Value], after: &[Value
         }
         true
     };
+
     for tables in files
         .iter_mut()
         .filter_map(|file| file.get_mut(key)?.as_array_mut())
     {
         tables.retain_mut(|table| patch_table(table["name"].to_string(), table));
     }
+
+    // Pools may also be nested in their links.
     if key == "pool" {
         for link in files
             .iter_mut()
@@ -231,11 +255,12 @@ fn patch_tables(files: &mut [Value], key: &str, before: &[Value], after: &[Value
             }
         }
     }
+
     let added = after
         .iter()
         .filter(|(name, _)| !before.contains_key(*name))
         .map(|(_, table)| (*table).clone());
-    // The order can matter, so they follow all existing ones.
+    // The order can matter, so new tables follow all existing ones.
     let last = files
         .iter()
         .rposition(|file| !list(file, key).is_empty())
@@ -248,6 +273,7 @@ fn patch_tables(files: &mut [Value], key: &str, before: &[Value], after: &[Value
     set(&mut files[last], key, tables);
 }
 
+/// Rewrites the files whose values differ between `old` and `new`.
 fn write(
     files: &[v1::SourceFile],
     old: &[Value],
@@ -273,14 +299,17 @@ fn complete(mut link: Value, name: &str, files: &[Value]) -> Result<Value, Strin
         ));
     }
     link["name"] = name.into();
+
     let is_pool = |pool: &Value| pool.is_object() && pool.get("link").is_none();
-    if link.get("pool").is_some_and(|pools| {
-        !pools
+    let is_pool_list = |pools: &Value| {
+        pools
             .as_array()
             .is_some_and(|pools| pools.iter().all(is_pool))
-    }) {
+    };
+    if link.get("pool").is_some_and(|pools| !is_pool_list(pools)) {
         return Err("pool: expected a list of objects without `link`".to_owned());
     }
+
     // A relationship with `pools` does not serve new pools, even if it is the only one.
     if let [only] = Vec::from_iter(all(files, "relationship"))[..]
         && let Some(listed) = only["pools"].as_array()
@@ -334,10 +363,12 @@ fn parse(files: &[v1::SourceFile]) -> Result<Vec<Value>, String> {
         .collect()
 }
 
+/// The link `name`, with its top-level pools appended to the nested ones.
 fn find(files: &[Value], name: &str) -> Option<Value> {
     let mut link = all(files, "link")
         .find(|link| link["name"] == name)?
         .clone();
+
     let mut pools = list(&link, "pool").to_vec();
     for mut pool in all(files, "pool")
         .filter(|pool| pool["link"] == name)
@@ -357,6 +388,7 @@ fn replace(files: &mut [Value], key: &str, is_selected: impl Fn(&Value) -> bool,
         .iter()
         .rposition(|file| list(file, key).iter().any(&is_selected))
         .unwrap_or(0);
+
     for (index, file) in files.iter_mut().enumerate() {
         let mut tables = Vec::from_iter(list(file, key).iter().filter_map(|old| {
             if is_selected(old) {
@@ -380,6 +412,7 @@ fn list<'v>(table: &'v Value, key: &str) -> &'v [Value] {
     table[key].as_array().map_or(&[], Vec::as_slice)
 }
 
+/// Sets an array, or removes the key if there are no items.
 fn set(table: &mut Value, key: &str, items: Vec<Value>) {
     match table.as_object_mut() {
         Some(table) if items.is_empty() => _ = table.remove(key),

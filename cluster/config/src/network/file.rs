@@ -41,6 +41,7 @@ impl NetworkConfig {
 
     pub fn from_source(source: &Source) -> Result<Self, ConfigErrors> {
         read_includes(source)?;
+
         let problems = Problems::new(source);
         let document = parse_merged(&problems);
         let network = document.as_ref().and_then(|document| {
@@ -55,11 +56,13 @@ impl NetworkConfig {
     #[must_use]
     pub fn to_wire(&self) -> v1::Network {
         let mut wire = self.network.to_wire().clone();
+
         if self.omitted.shards
             && let Some(auto) = &mut wire.auto
         {
             auto.shards = 0;
         }
+
         for pool in wire
             .pools
             .iter_mut()
@@ -110,6 +113,7 @@ impl Checked<NetworkConfig> {
     #[must_use]
     pub fn unseen_frontends(&self, seen: &BTreeSet<String>) -> Vec<ConfigError> {
         let problems = Problems::new(&self.source);
+
         // Do not suggest a name that the network already uses.
         let relationships = &self.config.network.relationships;
         let is_in_use = |name: &str| {
@@ -130,6 +134,7 @@ impl Checked<NetworkConfig> {
                 table.warning(at, key, message);
             }
         };
+
         if !seen.is_empty()
             && let Some(document) = parse_merged(&problems)
         {
@@ -146,6 +151,7 @@ impl Checked<NetworkConfig> {
                 }
             }
         }
+
         // The document was parsed before, so there are no errors. The warnings went to the source.
         let _ = problems.finish(Some(()));
         self.source.warnings.take()
@@ -167,6 +173,7 @@ impl NetworkReader {
         // Check first, so that a key of the wrong type is not also reported as missing.
         let [has_link, has_relationship] =
             ["link", "relationship"].map(|key| root.has(key) && !root.is_empty_list(key));
+
         // Already resolved, but the schema and spelling suggestions need the key.
         root.declare("include", Shape::TextOrTexts, false);
         if let Some(table) = root.table("timing") {
@@ -181,6 +188,7 @@ impl NetworkReader {
         for table in root.tables("zone") {
             self.read_zone(table);
         }
+
         self.read_definitions(root.tables("option"));
         self.read_global_options(root.table("options"));
         for table in root.tables("class") {
@@ -189,6 +197,7 @@ impl NetworkReader {
         for table in root.tables("host") {
             self.read_host(table);
         }
+
         for table in root.tables("relationship") {
             self.read_relationship(table);
         }
@@ -197,6 +206,7 @@ impl NetworkReader {
         }
         let has_frontends = root.has("frontends");
         let implied = self.read_frontends(&mut root);
+
         if let Some(table) = root.table("pool_defaults") {
             self.read_pool_defaults(table);
         }
@@ -208,6 +218,7 @@ impl NetworkReader {
         }
         self.name_pools();
         self.assign_pools(implied);
+
         if self.links.is_empty() && !has_link {
             root.missing("link", "add at least one [[link]]");
         }
@@ -240,6 +251,7 @@ impl NetworkReader {
             .map(|code| narrow(code.value))
             .filter(|code| listed.insert(*code))
             .collect();
+
         self.wire.merge_vendor_options =
             table.bool("merge_vendor_options").map(|merge| merge.value);
         read(&mut table, SERVER, &mut self.wire);
@@ -249,6 +261,7 @@ impl NetworkReader {
     /// Fills in defaults, validates, and reports each error at its location. Also returns the omitted settings.
     fn check(mut self, problems: &Problems<'_>) -> Option<(Network, OmittedSettings)> {
         let invalid = InvalidFields::new(problems);
+
         let default_sized = self
             .wire
             .pools
@@ -265,6 +278,7 @@ impl NetworkReader {
             shards: self.wire.auto.as_ref().is_some_and(|auto| auto.shards == 0),
             range_sizes: default_sized.map(|pool| pool.name.clone()).collect(),
         };
+
         fill_defaults(&mut self.wire);
         fill_implicit_defaults(&mut self.wire);
         match Network::accept(&self.wire) {
@@ -278,6 +292,7 @@ impl NetworkReader {
                 lints::order(&network, &self.pools, problems);
                 lints::unused_lifetimes(&network, &self.global, &self.links, problems);
                 lints::classes_without_tests(&network, &self.classes, problems);
+
                 for warning in network.warnings() {
                     let (at, path) = self.locate(&warning);
                     problems.warn(at, path, warning.message);

@@ -111,6 +111,7 @@ impl HostNotation {
         } else {
             format!("options = {{ {text} }}")
         };
+
         let source = Source::new(Path::new(""), &text);
         let problems = Problems::new(&source);
         let options = parse(&problems).as_ref().map(|document| {
@@ -121,6 +122,7 @@ impl HostNotation {
             root.finish();
             options
         });
+
         problems.finish(options).map_err(|errors| {
             let each = errors
                 .0
@@ -162,10 +164,12 @@ fn iaid(text: &str) -> Result<u32, String> {
 
 /// A lifetime. A bare number means seconds, as in the tables of other servers.
 fn seconds(text: &str) -> Result<u32, String> {
-    match parse_digits(text.strip_suffix(".0").unwrap_or(text)).map_or_else(
-        || parse_lifetime(&text.to_lowercase()).map(Lifetime::to_wire),
-        Ok,
-    )? {
+    let secs = match parse_digits(text.strip_suffix(".0").unwrap_or(text)) {
+        Some(secs) => secs,
+        None => parse_lifetime(&text.to_lowercase()).map(Lifetime::to_wire)?,
+    };
+
+    match secs {
         0 => Err("must be greater than 0; omit it to use the default".to_owned()),
         secs => Ok(secs),
     }

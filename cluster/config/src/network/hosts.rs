@@ -90,6 +90,7 @@ impl NetworkReader {
             .string("link")
             .map(|link| link.value)
             .unwrap_or_default();
+
         for test in TESTS {
             if test.field == v1::ClientField::LinkLayer {
                 for found in table.one_or_list(test.key, test.parse) {
@@ -104,19 +105,22 @@ impl NetworkReader {
                 *bytes = found.value;
             }
         }
+
         host.iaid = value(&mut table, "iaid", Notation::Number(0, u32::MAX.into())).map(narrow);
         let addresses = table.one_or_list("addresses", parse_fixed_address);
         let prefixes = table.one_or_list("prefixes", parse_fixed_prefix);
         for fixed in addresses.into_iter().chain(prefixes) {
             add_fixed(&mut host, fixed.value);
         }
+
         host.hostname = table
             .string("hostname")
             .map(|name| name.value)
             .unwrap_or_default();
-        [host.preferred_lifetime_secs, host.valid_lifetime_secs] =
-            ["preferred_lifetime", "valid_lifetime"]
-                .map(|key| value(&mut table, key, Notation::Lifetime).map_or(0, narrow));
+        host.preferred_lifetime_secs =
+            value(&mut table, "preferred_lifetime", Notation::Lifetime).map_or(0, narrow);
+        host.valid_lifetime_secs =
+            value(&mut table, "valid_lifetime", Notation::Lifetime).map_or(0, narrow);
         host.identify_by = table
             .string("identify_by")
             .map(|name| name.value)
@@ -127,6 +131,7 @@ impl NetworkReader {
             .unwrap_or_default();
         host.classes = names(&mut table, "classes");
         host.options = self.read_options(table.table("options"), &mut locations);
+
         table.finish();
         self.hosts.push(locations);
         self.wire.hosts.push(host);

@@ -10,6 +10,12 @@ use crate::parser::Table;
 /// The hardware type of Ethernet. It may be left out in the file.
 const ETHERNET: u16 = 1;
 
+// The types of DUID (RFC 9915 §11.1, RFC 6355).
+const DUID_LLT: u16 = 1;
+const DUID_EN: u16 = 2;
+const DUID_LL: u16 = 3;
+const DUID_UUID: u16 = 4;
+
 /// Reads a DUID in any of the usual notations.
 pub(super) fn parse_duid(text: &str) -> Result<Vec<u8>, String> {
     text.parse::<Duid>()
@@ -36,6 +42,7 @@ pub(super) fn parse_link_layer(text: &str) -> Result<Vec<u8>, String> {
         Some((hardware, address)) => (parse_digits::<u16>(hardware).ok_or_else(fail)?, address),
         None => (ETHERNET, text),
     };
+
     let mut bytes = hardware.to_be_bytes().to_vec();
     bytes.extend(parse_hex(address).ok_or_else(fail)?);
     Ok(bytes)
@@ -62,6 +69,7 @@ pub(super) fn parse_enterprise(text: &str) -> Result<Vec<u8>, String> {
         )
     };
     let (number, item) = text.split_once(':').ok_or_else(fail)?;
+
     let mut bytes = parse_digits::<u32>(number)
         .ok_or_else(fail)?
         .to_be_bytes()
@@ -89,6 +97,7 @@ pub(super) fn server_duid(table: &mut Table<'_>) -> Vec<u8> {
         });
         return parsed.map(|duid| duid.value).unwrap_or_default();
     }
+
     let Some(mut parts) = table.table("server_duid") else {
         return Vec::new();
     };
@@ -96,15 +105,16 @@ pub(super) fn server_duid(table: &mut Table<'_>) -> Vec<u8> {
         "type",
         "specify \"llt\", \"ll\", \"en\" or \"uuid\"",
         |text| match text {
-            "llt" => Ok(1),
-            "en" => Ok(2),
-            "ll" => Ok(3),
-            "uuid" => Ok(4),
+            "llt" => Ok(DUID_LLT),
+            "en" => Ok(DUID_EN),
+            "ll" => Ok(DUID_LL),
+            "uuid" => Ok(DUID_UUID),
             _ => Err(format!(
                 "invalid DUID type `{text}`: expected llt, ll, en or uuid"
             )),
         },
     );
+
     let content = kind.and_then(|kind| build_duid(kind.value, &mut parts));
     parts.finish();
     content.unwrap_or_default()
@@ -113,7 +123,7 @@ pub(super) fn server_duid(table: &mut Table<'_>) -> Vec<u8> {
 fn build_duid(kind: u16, parts: &mut Table<'_>) -> Option<Vec<u8>> {
     let mut bytes = kind.to_be_bytes().to_vec();
     match kind {
-        1 | 3 => {
+        DUID_LLT | DUID_LL => {
             let address = parts
                 .required(
                     "link_layer",
@@ -121,8 +131,10 @@ fn build_duid(kind: u16, parts: &mut Table<'_>) -> Option<Vec<u8>> {
                     parse_link_layer,
                 )?
                 .value;
+
+            // The time goes between the two bytes of the hardware type and the address.
             bytes.extend(&address[..2]);
-            if kind == 1 {
+            if kind == DUID_LLT {
                 let Some(time) = parts.number("time", 0, u32::MAX.into()) else {
                     parts.missing(
                         "time",
@@ -134,7 +146,7 @@ fn build_duid(kind: u16, parts: &mut Table<'_>) -> Option<Vec<u8>> {
             }
             bytes.extend(&address[2..]);
         }
-        2 => {
+        DUID_EN => {
             let Some(enterprise) = parts.number("enterprise", 0, u32::MAX.into()) else {
                 parts.missing("enterprise", "specify the enterprise number");
                 return None;
@@ -144,6 +156,7 @@ fn build_duid(kind: u16, parts: &mut Table<'_>) -> Option<Vec<u8>> {
                     .unwrap_or(u32::MAX)
                     .to_be_bytes(),
             );
+
             bytes.extend(
                 parts
                     .required(

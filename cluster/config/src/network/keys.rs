@@ -47,6 +47,7 @@ pub(super) fn read_lifetimes(
 
 /// Reads a value, and converts it to its stored form.
 pub(super) fn value(table: &mut Table<'_>, key: &'static str, notation: Notation) -> Option<u64> {
+    // These are all read as plain strings, so declare the more specific type for the schema first.
     let text = match notation {
         Notation::Keyword(choices) => Some(Shape::Choice(choices)),
         Notation::Lifetime => Some(Shape::Duration(Some("infinite"))),
@@ -57,6 +58,7 @@ pub(super) fn value(table: &mut Table<'_>, key: &'static str, notation: Notation
     if let Some(shape) = text {
         table.declare(key, shape, false);
     }
+
     Some(match notation {
         Notation::Flag => table.bool(key)?.value.into(),
         Notation::Number(min, max) => table.number(key, min, max)?.value,
@@ -86,6 +88,7 @@ pub(super) fn value(table: &mut Table<'_>, key: &'static str, notation: Notation
             .into(),
         Notation::Keyword(choices) => {
             let parse = |text: &str| {
+                // The choices are stored as 1 and 2, because 0 means that the key is absent.
                 let choice = choices.iter().zip(1..).find(|(choice, _)| **choice == text);
                 let fail = || {
                     format!(

@@ -19,6 +19,7 @@ impl NetworkReader {
         if !table.has("select") {
             locations.set("select", table.offset("interface_id"));
         }
+
         let name = self.name(&mut table, "name", "specify a name for the link");
         let prefixes = table.one_or_list("prefixes", parse_prefix);
         let prefixes = prefixes
@@ -31,6 +32,7 @@ impl NetworkReader {
             ..v1::Link::default()
         };
         read(&mut table, LINK, &mut link);
+
         if let Some(interface_id) = table.parsed("interface_id", parse_hex_or_text) {
             let interface_id = interface_id.value;
             link.selectors.push(v1::LinkSelector {
@@ -40,23 +42,28 @@ impl NetworkReader {
         }
         link.selectors
             .extend(table.tables("select").into_iter().filter_map(selector));
+
         link.identify_by = table
             .string("identify_by")
             .map(|text| text.value)
             .unwrap_or_default();
-        [link.lookup, link.lookup_unknown, link.lookup_fallback] =
-            ["lookup", "lookup_unknown", "lookup_fallback"].map(|key| {
-                table
-                    .parsed(key, security::name("name"))
-                    .map(|name| name.value)
-                    .unwrap_or_default()
-            });
+        let mut lookup_name = |key| {
+            table
+                .parsed(key, security::name("name"))
+                .map(|name| name.value)
+                .unwrap_or_default()
+        };
+        link.lookup = lookup_name("lookup");
+        link.lookup_unknown = lookup_name("lookup_unknown");
+        link.lookup_fallback = lookup_name("lookup_fallback");
+
         refuse_empty(&table, "classes");
         link.classes = names(&mut table, "classes");
         link.options = self.read_options(table.table("options"), &mut locations);
         link.limits = read_table(table.table("limits"), LIMITS);
         link.lifetimes = read_lifetimes(table.table("lifetimes"), &mut locations);
         link.names = read_names(table.table("names"), &mut locations);
+
         if let Some(index) = table.parsed("relationship", |name| self.relationship_index(name)) {
             self.link_relationships
                 .insert(link.name.clone(), index.value);
@@ -64,6 +71,7 @@ impl NetworkReader {
         for pool in table.tables("pool") {
             self.read_pool(pool, Some(&link.name));
         }
+
         table.finish();
         self.links.push(locations);
         self.wire.links.push(link);
@@ -83,6 +91,7 @@ fn selector(mut table: Table<'_>) -> Option<v1::LinkSelector> {
             "specify at least one of relay, relay_id, interface_id, remote_id and subscriber_id",
         );
     }
+
     for test in TESTS {
         if let Some(bytes) = selector_field(&mut selector, test.field) {
             *bytes = table
@@ -91,6 +100,7 @@ fn selector(mut table: Table<'_>) -> Option<v1::LinkSelector> {
                 .unwrap_or_default();
         }
     }
+
     table.finish();
     (selector != v1::LinkSelector::default()).then_some(selector)
 }

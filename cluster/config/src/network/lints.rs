@@ -36,35 +36,50 @@ pub fn hardware_address_hint(duid: &Duid) -> Option<String> {
     })
 }
 
+/// The kinds of pool that one relationship has on a link.
+#[derive(Default)]
+struct PoolKinds {
+    addresses: bool,
+    prefixes: bool,
+}
+
 /// Warns of links whose addresses and prefixes are in different relationships: only one of them answers a client.
 pub(super) fn relationships(network: &Network, locations: &[Locations], problems: &Problems<'_>) {
-    let mut by_link: BTreeMap<_, BTreeMap<RelationshipId, (bool, bool)>> = BTreeMap::new();
+    let mut by_link: BTreeMap<_, BTreeMap<RelationshipId, PoolKinds>> = BTreeMap::new();
     // All `[auto]` pools count as one relationship.
     for pool in &network.pools {
-        let (addresses, prefixes) = by_link
+        let kinds = by_link
             .entry(pool.link)
             .or_default()
             .entry(pool.relationship)
             .or_default();
-        *(if pool.kind == IaKind::Pd {
-            prefixes
+        if pool.kind == IaKind::Pd {
+            kinds.prefixes = true;
         } else {
-            addresses
-        }) = true;
+            kinds.addresses = true;
+        }
     }
+
     for link in &network.links {
         let Some(kinds) = by_link.get(&link.id) else {
             continue;
         };
-        if !kinds.values().any(|(addresses, _)| *addresses)
-            || !kinds.values().any(|(_, prefixes)| *prefixes)
+        if !kinds.values().any(|kinds| kinds.addresses)
+            || !kinds.values().any(|kinds| kinds.prefixes)
         {
             continue;
         }
+
         for (relationship, location) in network.relationships.iter().zip(locations) {
             let (has, lacks) = match kinds.get(&relationship.id) {
-                Some((true, false)) => ("addresses", "prefixes"),
-                Some((false, true)) => ("prefixes", "addresses"),
+                Some(PoolKinds {
+                    addresses: true,
+                    prefixes: false,
+                }) => ("addresses", "prefixes"),
+                Some(PoolKinds {
+                    addresses: false,
+                    prefixes: true,
+                }) => ("prefixes", "addresses"),
                 _ => continue,
             };
             let message = format!(
@@ -84,6 +99,7 @@ pub(super) fn routers(network: &Network, locations: &[Locations], problems: &Pro
         if pool.kind != IaKind::Na || !pool.in_order {
             continue;
         }
+
         for prefix in network
             .link(pool.link)
             .map_or(&[][..], |link| &link.prefixes)
@@ -114,6 +130,7 @@ pub(super) fn order(network: &Network, locations: &[Locations], problems: &Probl
             .find(|r| r.id == pool.relationship)?;
         relationship.pools.iter().position(|id| *id == pool.id)
     };
+
     for (pool, location) in network
         .pools
         .iter()
@@ -144,6 +161,7 @@ pub(super) fn classes_without_tests(
     if network.links.iter().any(|link| link.lookup.is_some()) {
         return;
     }
+
     let named: BTreeSet<&String> = network
         .hosts
         .iter()
@@ -182,6 +200,7 @@ pub(super) fn lengths(network: &Network, locations: &[Locations], problems: &Pro
         } else {
             continue;
         };
+
         let (at, path) = location.locate_field("delegated_length");
         problems.warn(at, path, message);
     }
@@ -231,6 +250,7 @@ pub(super) fn unused_lifetimes(
         let Some(mut lifetimes) = lifetimes else {
             continue;
         };
+
         let mut pools: Vec<_> = wire
             .pools
             .iter()
@@ -244,6 +264,7 @@ pub(super) fn unused_lifetimes(
             let (Some(value), Some(pool_key)) = (key.get(&mut lifetimes), pool_key) else {
                 continue;
             };
+
             if !pools.is_empty()
                 && pools
                     .iter_mut()
@@ -271,6 +292,7 @@ pub(super) fn excluded_parts(network: &Network, locations: &[Locations], problem
         let Some((_, location)) = prefixes.peek().copied() else {
             continue;
         };
+
         if prefixes.all(|(pool, _)| pool.exclude.is_some()) {
             let message = format!(
                 "set on every prefix pool of link `{}`, so routers that do not request option 67 get no \

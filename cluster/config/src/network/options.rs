@@ -32,6 +32,7 @@ impl NetworkReader {
                 .number("enterprise", 0, u32::MAX.into())
                 .map(|n| narrow(n.value));
             table.finish();
+
             self.definitions.push(locations);
             is_valid &= name.is_some() && code.is_some() && ty.is_some();
             self.wire.definitions.push(v1::OptionDefinition {
@@ -41,6 +42,7 @@ impl NetworkReader {
                 enterprise,
             });
         }
+
         // Invalid definitions are reported later, during validation.
         self.dictionary = if is_valid {
             Dictionary::new(&self.wire.definitions).ok()
@@ -66,7 +68,8 @@ impl NetworkReader {
         self.global = global;
     }
 
-    /// Reads a table of options. They are sorted by code, since a TOML table has no order.
+    /// Reads a table of options. They are sorted by code, since a TOML table has no order. If the scope `inherits`
+    /// options, an empty value switches one off.
     fn read_scope(
         &self,
         table: Option<Table<'_>>,
@@ -78,6 +81,7 @@ impl NetworkReader {
         let forced = table.list("force", |text| Ok(text.to_owned()));
         let raw = table.table("raw");
         let dictionary = self.dictionary.as_ref()?;
+
         let mut unset = Vec::new();
         // Earlier releases allowed a custom option of this name.
         if dictionary.code_of(None, "unset").is_none() {
@@ -88,6 +92,9 @@ impl NetworkReader {
             });
             unset.extend(paths.iter().map(|path| path.value));
         }
+
+        // Expressions and values that switch an option off are taken out first. The rest is
+        // encoded.
         let mut computed: Vec<v1::ComputedOption> = Vec::new();
         let mut encode = |is_raw: bool, key: &str, value: Value| {
             let encoder = if is_raw {
@@ -104,6 +111,7 @@ impl NetworkReader {
             let Some(value) = rest else {
                 return Ok(Vec::new());
             };
+
             let rest = if inherits {
                 dictionary.take_unset(key, value, &is_valid, &mut unset)
             } else {
@@ -111,6 +119,7 @@ impl NetworkReader {
             };
             rest.map_or(Ok(Vec::new()), |value| encoder(dictionary, key, &value))
         };
+
         let mut parsed = Vec::new();
         let mut is_valid = read_values(&mut table, &mut parsed, |name, value| {
             encode(false, name, value)
@@ -120,6 +129,7 @@ impl NetworkReader {
                 encode(true, code, value)
             });
         }
+
         unset.sort_by_key(|path| (path.code, path.enterprise, path.sub_option));
         unset.dedup();
         parsed.sort_by_key(|LocatedInstance { instance, .. }| {
@@ -130,6 +140,7 @@ impl NetworkReader {
                 .path
                 .map(|path| (path.code, path.enterprise, path.sub_option))
         });
+
         let mut names: Vec<String> = parsed
             .iter()
             .map(|parsed| dictionary.name_of(&parsed.instance))
@@ -139,10 +150,9 @@ impl NetworkReader {
                 .iter()
                 .map(|option| dictionary.name_of_computed(option)),
         );
-        let is_named = |name: &String, force: &String| {
-            name == force || name.split_once('.').is_some_and(|(name, _)| name == force)
-        };
         let is_set = |force: &String| names.iter().any(|name| is_named(name, force));
+
+        // An option that failed to parse is missing from `names`, and has been reported already.
         if is_valid && let Some(force) = forced.iter().find(|force| !is_set(&force.value)) {
             let suggestion = did_you_mean(&force.value, names.iter().map(String::as_str));
             let message = format!(
@@ -151,26 +161,22 @@ impl NetworkReader {
             );
             table.problem(force.at, "force", message);
         }
+
         for (option, name) in computed.iter_mut().zip(&names[parsed.len()..]) {
             option.forced = forced.iter().any(|force| is_named(name, &force.value));
         }
-        let located =
-            parsed
-                .into_iter()
-                .zip(&names)
-                .map(|(LocatedInstance { instance, path, at }, name)| {
-                    let forced = forced.iter().any(|force| is_named(name, &force.value));
-                    (
-                        v1::DhcpOption {
-                            code: instance.code.into(),
-                            data: instance.data,
-                            forced,
-                        },
-                        (at, path),
-                    )
-                });
-        let (options, found): (Vec<v1::DhcpOption>, Vec<_>) = located.unzip();
+        let mut options = Vec::new();
+        let mut found = Vec::new();
+        for (LocatedInstance { instance, path, at }, name) in parsed.into_iter().zip(&names) {
+            options.push(v1::DhcpOption {
+                code: instance.code.into(),
+                data: instance.data,
+                forced: forced.iter().any(|force| is_named(name, &force.value)),
+            });
+            found.push((at, path));
+        }
         locations.set_options(found);
+
         (!options.is_empty() || !unset.is_empty() || !computed.is_empty()).then_some(
             v1::DhcpOptions {
                 options,
@@ -180,6 +186,11 @@ impl NetworkReader {
             },
         )
     }
+}
+
+/// Whether an entry of `force` refers to the option `name`, in full or by the part before the first dot.
+fn is_named(name: &str, force: &str) -> bool {
+    name == force || name.split_once('.').is_some_and(|(name, _)| name == force)
 }
 
 /// An option instance and its location in the file.

@@ -6,6 +6,7 @@ use std::net::Ipv6Addr;
 use leasehold_proto::types::FrontendId;
 use leasehold_proto::{convert, v1};
 
+/// `LINK-addresses` or `LINK-prefixes`.
 pub(super) fn plain(pool: &v1::Pool) -> String {
     let kind = if pool.kind() == v1::IaKind::Pd {
         "prefixes"
@@ -15,6 +16,7 @@ pub(super) fn plain(pool: &v1::Pool) -> String {
     format!("{}-{kind}", pool.link)
 }
 
+/// A name made of the link and the address `first`. `pool` replaces the link if the name would be invalid.
 pub(super) fn by_address(pool: &v1::Pool, first: u128) -> String {
     let address = Ipv6Addr::from_bits(first)
         .to_string()
@@ -28,6 +30,7 @@ pub(super) fn by_address(pool: &v1::Pool, first: u128) -> String {
     }
 }
 
+/// Whether the pool's name has the form of [`plain`] or [`by_address`].
 fn is_generated(pool: &v1::Pool) -> bool {
     // The pool may have been resized since it was named after its address.
     let suffix = pool
@@ -48,6 +51,7 @@ fn is_generated(pool: &v1::Pool) -> bool {
 pub(super) fn keep(file: &mut v1::Network, unnamed: &BTreeSet<String>, active: &v1::Network) {
     let before: Vec<String> = file.pools.iter().map(|pool| pool.name.clone()).collect();
     rename(&mut file.pools, unnamed, &active.pools);
+
     let names: BTreeMap<_, _> = before
         .iter()
         .zip(file.pools.iter().map(|pool| &pool.name))
@@ -64,18 +68,24 @@ pub(super) fn keep(file: &mut v1::Network, unnamed: &BTreeSet<String>, active: &
 }
 
 fn rename(pools: &mut [v1::Pool], unnamed: &BTreeSet<String>, active: &[v1::Pool]) {
+    // The last address and name of each active pool with a generated name, by link, kind and first
+    // address.
     let mut old = BTreeMap::new();
     for pool in active.iter().filter(|pool| is_generated(pool)) {
         if let Ok((first, last)) = convert::pool_bounds(pool) {
             old.insert((pool.link.as_str(), pool.kind, first), (last, &pool.name));
         }
     }
+
     let mut taken: BTreeSet<String> = pools
         .iter()
         .map(|pool| &pool.name)
         .filter(|name| !unnamed.contains(*name))
         .cloned()
         .collect();
+
+    // Each pool takes the name of the lowest active pool that it overlaps, if that name is still
+    // free.
     let mut new_pools = Vec::new();
     for pool in pools.iter_mut().filter(|pool| unnamed.contains(&pool.name)) {
         let Ok((first, last)) = convert::pool_bounds(pool) else {
@@ -88,6 +98,7 @@ fn rename(pools: &mut [v1::Pool], unnamed: &BTreeSet<String>, active: &[v1::Pool
         let overlapping = below
             .map(|(_, pool)| pool)
             .take_while(|(old_last, _)| *old_last >= first);
+
         match overlapping
             .filter(|(_, name)| !taken.contains(*name))
             .last()
@@ -99,6 +110,8 @@ fn rename(pools: &mut [v1::Pool], unnamed: &BTreeSet<String>, active: &[v1::Pool
             None => new_pools.push((pool, first)),
         }
     }
+
+    // The rest keep their names if those are free, and are otherwise named after their address.
     for (pool, first) in new_pools {
         let stem = by_address(pool, first);
         let mut others =

@@ -13,12 +13,21 @@ use super::reader::{NetworkReader, names, refuse_empty};
 use super::values::{Addresses, parse_addresses};
 use crate::parser::{Located, Table};
 
+/// What `addresses`, or `prefixes` with `delegated_length`, say about a pool.
+struct Extent {
+    kind: v1::IaKind,
+    /// The first and last address or prefix. `None` if they are missing or invalid.
+    bounds: Option<(u128, u128)>,
+    length_bits: u32,
+}
+
 impl NetworkReader {
     pub(super) fn read_pool_defaults(&mut self, mut table: Table<'_>) {
         self.pool_default_locations = Locations::new(&table);
         self.pool_defaults.length_bits = table
             .number("delegated_length", 1, 128)
             .map_or(0, |n| narrow(n.value));
+
         for key in POOL {
             match LIFETIMES
                 .iter()
@@ -45,6 +54,7 @@ impl NetworkReader {
         for key in POOL.iter().filter(|key| key.name != "range_size") {
             locations.inherit(key.name, &self.pool_default_locations, key.name);
         }
+
         let name = table
             .string("name")
             .map(|name| name.value)
@@ -57,25 +67,26 @@ impl NetworkReader {
                 "specify the link that the pool serves, or use [[link.pool]]",
             ),
         };
-        let (kind, bounds, length_bits) = self.read_bounds(&mut table);
+
+        let extent = self.read_extent(&mut table);
         let mut wire = v1::Pool {
             name,
             link,
-            kind: kind.into(),
-            length_bits,
+            kind: extent.kind.into(),
+            length_bits: extent.length_bits,
             ..self.pool_defaults.clone()
         };
-        if let Some(bounds) = bounds {
-            (wire.first, wire.last) = (
-                bounds.0.to_be_bytes().to_vec(),
-                bounds.1.to_be_bytes().to_vec(),
-            );
+        if let Some((first, last)) = extent.bounds {
+            wire.first = first.to_be_bytes().to_vec();
+            wire.last = last.to_be_bytes().to_vec();
         }
+
         read(&mut table, POOL, &mut wire);
         wire.exclude = exclude(&mut table);
         refuse_empty(&table, "classes");
         wire.classes = names(&mut table, "classes");
         wire.options = self.read_options(table.table("options"), &mut locations);
+
         table.finish();
         self.pools.push(locations);
         self.wire.pools.push(wire);
@@ -96,6 +107,7 @@ impl NetworkReader {
                 unnamed.push(pool);
             }
         }
+
         for (pool, index) in unnamed.into_iter().zip(1..) {
             if uses[&pool.name] > 1 || FrontendId::new(&pool.name).is_err() {
                 // Invalid bounds have been reported, so any unique name will do.
@@ -106,9 +118,11 @@ impl NetworkReader {
     }
 
     /// Reads `addresses`, or `prefixes` with `delegated_length`.
-    fn read_bounds(&mut self, table: &mut Table<'_>) -> (v1::IaKind, Option<(u128, u128)>, u32) {
+    fn read_extent(&mut self, table: &mut Table<'_>) -> Extent {
         let has_length = table.has("delegated_length");
-        let (has_addresses, has_prefixes) = (table.has("addresses"), table.has("prefixes"));
+        let has_addresses = table.has("addresses");
+        let has_prefixes = table.has("prefixes");
+
         let addresses = table.parsed("addresses", parse_addresses);
         let prefixes = table.parsed("prefixes", parse_addresses);
         let length_at = table.offset("delegated_length");
@@ -121,6 +135,7 @@ impl NetworkReader {
             .as_ref()
             .or(prefixes.as_ref())
             .map_or(table.at, |bounds| bounds.at);
+
         match (has_addresses, has_prefixes) {
             (true, true) => table.problem(
                 at,
@@ -143,25 +158,34 @@ impl NetworkReader {
             }
             (true, false) => {
                 self.incomplete |= addresses.is_none();
-                return (v1::IaKind::Na, addresses.map(|a| a.value.bounds(128)), 128);
+                return Extent {
+                    kind: v1::IaKind::Na,
+                    bounds: addresses.map(|addresses| addresses.value.bounds(128)),
+                    length_bits: 128,
+                };
             }
             (false, true) => {
                 if let (Some(prefixes), Some(length)) = (prefixes, length) {
-                    let bounds = self.delegated(table, &prefixes, length);
-                    return (v1::IaKind::Pd, bounds, length);
+                    return Extent {
+                        kind: v1::IaKind::Pd,
+                        bounds: self.delegated(table, &prefixes, length),
+                        length_bits: length,
+                    };
                 }
             }
         }
+
         self.incomplete = true;
-        (
-            if has_prefixes {
-                v1::IaKind::Pd
-            } else {
-                v1::IaKind::Na
-            },
-            None,
-            length.unwrap_or(128),
-        )
+        let kind = if has_prefixes {
+            v1::IaKind::Pd
+        } else {
+            v1::IaKind::Na
+        };
+        Extent {
+            kind,
+            bounds: None,
+            length_bits: length.unwrap_or(128),
+        }
     }
 
     fn delegated(

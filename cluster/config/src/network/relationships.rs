@@ -51,7 +51,10 @@ impl NetworkReader {
 
     /// Expands `frontends` into a relationship, whose index it returns, or into `[auto]` if there are more than two.
     pub(super) fn read_frontends(&mut self, root: &mut Table<'_>) -> Option<usize> {
-        let (at, top_level) = (root.offset("frontends"), Locations::new(root));
+        let at = root.offset("frontends");
+
+        // Errors in whatever `frontends` expands to are reported at that key.
+        let top_level = Locations::new(root);
         let mut locations = Locations::default();
         for field in [
             "name",
@@ -63,6 +66,7 @@ impl NetworkReader {
         ] {
             locations.inherit(field, &top_level, "frontends");
         }
+
         if root.is_empty_list("frontends") {
             root.problem(at, "frontends", "must list at least one frontend");
         }
@@ -70,6 +74,7 @@ impl NetworkReader {
             FrontendId::new(name).map_err(|error| error.to_string())
         });
         let frontends: Vec<String> = listed.iter().map(|name| name.value.to_string()).collect();
+
         let refuse = |message: &str| root.problem(at, "frontends", message);
         match frontends.as_slice() {
             [] => {}
@@ -129,6 +134,7 @@ impl NetworkReader {
             _ => None,
         };
         let default = implied.or(only_open);
+
         let mut listed: BTreeSet<String> = self
             .wire
             .relationships

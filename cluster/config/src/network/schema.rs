@@ -84,6 +84,7 @@ type Tables = BTreeMap<String, Keys>;
 pub fn schema() -> Value {
     let tables = tables();
     let mut schema = object(&tables, "");
+
     let mut options = object(&tables, "options");
     for entry in CATALOGUE {
         let description = format!(
@@ -92,6 +93,7 @@ pub fn schema() -> Value {
         );
         options["properties"][entry.name] = json!({ "description": description });
     }
+
     schema["$schema"] = "https://json-schema.org/draft/2020-12/schema".into();
     schema["title"] = "Leasehold network file".into();
     schema["$defs"] = json!({ "options": options });
@@ -105,6 +107,7 @@ fn tables() -> Tables {
     if let Some(document) = parse(&problems) {
         NetworkReader::default().read(Table::root(&document, &problems));
     }
+
     let mut tables = Tables::new();
     for outline in problems.into_outlines() {
         let required: Vec<_> = outline
@@ -121,6 +124,7 @@ fn tables() -> Tables {
             });
         keys.required.retain(|key| required.contains(key));
         keys.is_open |= outline.is_open;
+
         for known in outline.known {
             match keys.shapes.iter_mut().find(|(key, _)| *key == known.key) {
                 None => keys.shapes.push((known.key, vec![known.shape])),
@@ -137,33 +141,41 @@ fn object(tables: &Tables, path: &str) -> Value {
     let Some(keys) = tables.get(path) else {
         return json!({ "type": "object" });
     };
-    let property = |(key, shapes): &(&'static str, Vec<Shape>)| {
-        let inside = if path.is_empty() {
-            (*key).to_owned()
-        } else {
-            format!("{path}.{key}")
-        };
-        let mut forms: Vec<Value> = shapes
-            .iter()
-            .map(|shape| value(tables, &inside, *shape))
-            .collect();
-        let mut schema = if forms.len() == 1 {
-            forms.remove(0)
-        } else {
-            json!({ "anyOf": forms })
-        };
-        if let Some(description) = description(path, key) {
-            schema["description"] = description.into();
-        }
-        ((*key).to_owned(), schema)
-    };
-    let properties: Map<String, Value> = keys.shapes.iter().map(property).collect();
+
+    let mut properties = Map::new();
+    for (key, shapes) in &keys.shapes {
+        properties.insert((*key).to_owned(), property(tables, path, key, shapes));
+    }
+
     json!({
         "type": "object",
         "properties": properties,
         "required": keys.required,
         "additionalProperties": keys.is_open,
     })
+}
+
+/// The schema and description of a key in the table at `path`.
+fn property(tables: &Tables, path: &str, key: &str, shapes: &[Shape]) -> Value {
+    let inside = if path.is_empty() {
+        key.to_owned()
+    } else {
+        format!("{path}.{key}")
+    };
+    let mut forms: Vec<Value> = shapes
+        .iter()
+        .map(|shape| value(tables, &inside, *shape))
+        .collect();
+    let mut schema = if forms.len() == 1 {
+        forms.remove(0)
+    } else {
+        json!({ "anyOf": forms })
+    };
+
+    if let Some(description) = description(path, key) {
+        schema["description"] = description.into();
+    }
+    schema
 }
 
 /// The schema of a value. `path` is that of its key.
@@ -202,17 +214,21 @@ fn description(path: &str, key: &str) -> Option<String> {
             .find(|(known, _)| *known == path)
             .map(|(_, heading)| *heading)
     };
+
     if path.is_empty()
         && let Some(heading) = heading(key)
     {
         let paragraph = section(heading)?.split("\n\n").nth(1)?;
         return Some(without_links(&paragraph.replace('\n', " ")));
     }
+
     let path = if path == "pool_defaults" {
         "pool"
     } else {
         path
     };
+
+    // Find the row whose first cell lists the key, and the key's position in that cell.
     let quoted = format!("`{key}`");
     let (index, row) = section(heading(path)?)?.lines().find_map(|line| {
         let cells: Vec<&str> = line
@@ -226,6 +242,7 @@ fn description(path: &str, key: &str) -> Option<String> {
             cells,
         ))
     })?;
+
     // Two keys in one row have their defaults in the same order.
     let default = |cell: &&str| {
         let each: Vec<&str> = cell.split(", ").collect();
@@ -235,6 +252,7 @@ fn description(path: &str, key: &str) -> Option<String> {
             !default.is_empty() && default != "none" && !default.contains("required");
         is_informative.then(|| format!(". Default: {default}"))
     };
+
     let default = row[1..row.len() - 1]
         .first()
         .and_then(default)

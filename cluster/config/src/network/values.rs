@@ -50,6 +50,8 @@ pub(super) fn addresses_text(first: u128, last: u128, unit_bits: u32) -> String 
         | 1u128
             .checked_shl(host_bits)
             .map_or(u128::MAX, |bit| bit - 1);
+
+    // The only candidate is the longest prefix that contains both ends.
     let differing = 128 - (first ^ last_bit).leading_zeros();
     match Prefix::containing(first, 128 - differing) {
         Ok(prefix)

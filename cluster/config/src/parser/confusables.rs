@@ -59,6 +59,7 @@ pub(super) fn confusable(character: char) -> Option<Confusable> {
         }
         _ => return None,
     };
+
     Some(Confusable {
         character,
         description,
@@ -129,6 +130,7 @@ fn ascii_of(character: char) -> Option<char> {
 
 /// Appends a note to a message if a value that it quotes contains a confusable character.
 pub(crate) fn annotate(message: String) -> String {
+    // Values are quoted in backticks, so every second part is one.
     let quoted = || message.split('`').skip(1).step_by(2);
     match quoted()
         .flat_map(str::chars)

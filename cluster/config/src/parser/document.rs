@@ -136,6 +136,7 @@ impl<'d> Table<'d> {
         } else {
             String::new()
         };
+
         self.problem(
             at,
             key,
@@ -156,6 +157,7 @@ impl<'d> Table<'d> {
             .iter()
             .find(|(other, _)| self.path.is_empty() && *other != key && self.has(other));
         let is_kind = KINDS.iter().any(|(kind, _)| *kind == key);
+
         match other {
             Some((other, description)) if is_kind => {
                 self.problem(
@@ -200,6 +202,7 @@ impl<'d> Table<'d> {
         if self.problems.is_full() {
             return None;
         }
+
         match parse(&text.value) {
             Ok(value) => Some(Located { value, at: text.at }),
             Err(message) => {
@@ -240,6 +243,7 @@ impl<'d> Table<'d> {
             self.wrong_type(at, key, "an integer", value.get_ref());
             return None;
         };
+
         match as_u64(value.get_ref()).filter(|n| (min..=max).contains(n)) {
             Some(value) => Some(Located { value, at }),
             None => {
@@ -262,6 +266,7 @@ impl<'d> Table<'d> {
     ) -> Option<Located<u32>> {
         let (at, value) = self.take(key, Shape::Thousandths(min))?;
         let value = value.get_ref();
+
         let text = value
             .as_float()
             .map(|float| float.as_str())
@@ -269,10 +274,13 @@ impl<'d> Table<'d> {
         let thousandths = text
             .and_then(|text| text.parse::<f64>().ok())
             .map(|part| part * 1000.0);
+
+        // Refuse more than three decimal places, but allow for floating-point error.
         let part = thousandths.and_then(|exact| {
             let part: u32 = format!("{exact:.0}").parse().ok()?;
             ((min..=1000).contains(&part) && (exact - f64::from(part)).abs() < 1e-6).then_some(part)
         });
+
         if part.is_none() {
             let found = text.unwrap_or(type_name(value));
             let message = format!(
@@ -297,11 +305,13 @@ impl<'d> Table<'d> {
             self.wrong_type(at, key, "an array ([\"…\", \"…\"])", value.get_ref());
             return Vec::new();
         };
+
         let mut out = Vec::new();
         for item in array.iter() {
             if self.problems.is_full() {
                 break;
             }
+
             let at = item.span().start;
             let Some(text) = item.get_ref().as_str() else {
                 self.wrong_type(at, key, "an array of quoted strings", item.get_ref());
@@ -342,6 +352,7 @@ impl<'d> Table<'d> {
         let Some((at, value)) = self.take(key, shape) else {
             return Vec::new();
         };
+
         let mut out = Vec::new();
         for item in value
             .get_ref()
@@ -373,12 +384,14 @@ impl<'d> Table<'d> {
         if value.as_str() == Some(keyword) {
             return Some(Located { value: None, at });
         }
+
         if let Some(number) = as_u64(value).filter(|n| (min..=max).contains(n)) {
             return Some(Located {
                 value: Some(number),
                 at,
             });
         }
+
         let found = match (value.as_str(), value.as_integer()) {
             (Some(text), _) => format!("\"{text}\""),
             (None, Some(integer)) => integer.as_str().to_owned(),
@@ -447,6 +460,7 @@ impl<'d> Table<'d> {
         if key == "option" {
             expected.push_str(" of option definitions (option values belong in [options])");
         }
+
         let Some(array) = value.get_ref().as_array() else {
             self.wrong_type(at, key, &expected, value.get_ref());
             return Vec::new();
@@ -459,9 +473,11 @@ impl<'d> Table<'d> {
             );
             return Vec::new();
         }
+
         let mut out = Vec::new();
         // Each included file numbers its own entries.
-        let (mut previous, mut number) = (None, 0);
+        let mut previous = None;
+        let mut number = 0;
         for item in array.iter() {
             let at = item.span().start;
             let (file, _) = self.problems.source.locate(at);
@@ -470,6 +486,7 @@ impl<'d> Table<'d> {
             } else {
                 1
             };
+
             match item.get_ref().as_table() {
                 Some(table) => {
                     let path = format!("{}[{number}]", self.field(key));
@@ -484,6 +501,7 @@ impl<'d> Table<'d> {
     /// Reports all unread keys as unknown.
     pub fn finish(self) {
         self.problems.outline(&self.path, &self.known, false);
+
         let keys = || self.known.iter().map(|known| known.key);
         let known = || {
             keys()
@@ -491,10 +509,12 @@ impl<'d> Table<'d> {
                 .collect::<Vec<_>>()
                 .join(", ")
         };
+
         for (key, (at, _)) in &self.entries {
             if self.problems.is_full() {
                 break;
             }
+
             let has_options = keys().any(|key| key == "options");
             let message = match nearest(key, keys()) {
                 _ if !self.path.is_empty() && ["include", "frontends"].contains(key) => {

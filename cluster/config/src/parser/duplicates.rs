@@ -33,6 +33,7 @@ pub(super) fn explain(source: &Source, offset: usize) -> (usize, String) {
             format!("invalid TOML: duplicate key `{key}`; remove one of the definitions"),
         );
     };
+
     let first = first_heading(&source.text[..start], name);
     match first {
         Some((at, false)) if is_array => {
@@ -65,9 +66,10 @@ pub(super) fn explain(source: &Source, offset: usize) -> (usize, String) {
 /// Parses a table header into its name and whether it has double brackets.
 fn heading(line: &str) -> Option<(&str, bool)> {
     let inside = line.trim_start().strip_prefix('[')?;
-    let (inside, is_array) = inside
-        .strip_prefix('[')
-        .map_or((inside, false), |inside| (inside, true));
+    let (inside, is_array) = match inside.strip_prefix('[') {
+        Some(inside) => (inside, true),
+        None => (inside, false),
+    };
     Some((inside.split(']').next()?.trim(), is_array))
 }
 

@@ -27,13 +27,18 @@ pub(crate) fn read_includes(main: &Source) -> Result<(), ConfigErrors> {
     if !main.is_local {
         return check_sent(main);
     }
+
     let mut search = Search {
         seen: main.path.canonicalize().into_iter().collect(),
         entries_left: ENTRIES_MAX,
     };
     let mut pending = listed(main, |entry| resolve(main, entry, &mut search))?;
+
+    // `pending` is a stack, so files go on it in reverse order.
     pending.reverse();
-    let (mut files, mut end) = (Vec::new(), main.text.len());
+    let mut files = Vec::new();
+    let mut end = main.text.len();
+
     while let Some(path) = pending.pop() {
         let mut file = Source::read(&path)?;
         file.start = end + 1;
@@ -45,6 +50,7 @@ pub(crate) fn read_includes(main: &Source) -> Result<(), ConfigErrors> {
             );
             return Err(ConfigErrors::for_file(&main.path, message));
         }
+
         pending.extend(
             listed(&file, |entry| resolve(&file, entry, &mut search))?
                 .into_iter()
@@ -53,6 +59,7 @@ pub(crate) fn read_includes(main: &Source) -> Result<(), ConfigErrors> {
         main.warnings.borrow_mut().extend(file.warnings.take());
         files.push(file);
     }
+
     main.included.get_or_init(|| files);
     Ok(())
 }
@@ -65,6 +72,7 @@ fn check_sent(main: &Source) -> Result<(), ConfigErrors> {
             "the included files exceed the limit of {FILES_MAX} files"
         ));
     }
+
     let sent: BTreeSet<_> = main
         .included()
         .iter()
@@ -73,22 +81,30 @@ fn check_sent(main: &Source) -> Result<(), ConfigErrors> {
     let find = |entry: &str| {
         let is_file =
             !entry.contains(WILDCARDS) && (entry.ends_with(".toml") || entry.ends_with(".json"));
-        if main.included.get().is_none() || is_file && !sent.contains(&Path::new(entry).file_name())
-        {
+        let is_missing = is_file && !sent.contains(&Path::new(entry).file_name());
+        if main.included.get().is_none() || is_missing {
             return Err(format!(
                 "`{entry}` was not sent; send all files in `files`, or use `leasehold network apply`"
             ));
         }
-        Ok(Vec::from_iter((!sent.is_empty()).then(|| entry.into())))
+
+        // Patterns cannot be expanded here, so the entry stands for whatever files were sent.
+        if sent.is_empty() {
+            Ok(Vec::new())
+        } else {
+            Ok(vec![PathBuf::from(entry)])
+        }
     };
+
     if listed(main, find)?.is_empty() && !sent.is_empty() {
         return refuse(
             "has no `include`, but other files were sent; put the main file first".to_owned(),
         );
     }
-    main.included()
-        .iter()
-        .try_for_each(|file| listed(file, find).map(drop))
+    for file in main.included() {
+        listed(file, find)?;
+    }
+    Ok(())
 }
 
 /// The new files that one file's `include` lists.
@@ -97,10 +113,11 @@ fn listed(
     mut expand: impl FnMut(&str) -> Result<Vec<PathBuf>, String>,
 ) -> Result<Vec<PathBuf>, ConfigErrors> {
     let mut paths = Vec::new();
-    // Avoids parsing most files twice. A quoted key can contain escapes.
+    // Skipping files without the key avoids parsing most files twice. A quoted key can be spelled with escapes.
     if !file.text.contains("include") && !file.text.contains('\\') {
         return Ok(paths);
     }
+
     let problems = Problems::new(file);
     if let Some(document) = parse(&problems) {
         let mut root = Table::root(&document, &problems);
@@ -118,6 +135,7 @@ fn listed(
             }
         }
     }
+
     problems.finish(Some(paths))
 }
 
@@ -127,6 +145,7 @@ fn resolve(file: &Source, entry: &str, search: &mut Search) -> Result<Vec<PathBu
     if entry.is_empty() || entry.contains("**") {
         return Err("expected a file, a directory, or a pattern without `**`".to_owned());
     }
+
     let path = file.resolve(entry);
     let matches = if let Some(wildcard) = entry.find(WILDCARDS) {
         let (directory, pattern) =
@@ -142,6 +161,7 @@ fn resolve(file: &Source, entry: &str, search: &mut Search) -> Result<Vec<PathBu
             path.display()
         ));
     };
+
     let mut paths = Vec::new();
     for path in matches {
         if is_new(&path, seen)? {
@@ -169,13 +189,15 @@ fn matching(
     pattern: &str,
     entries_left: &mut usize,
 ) -> Result<Vec<PathBuf>, String> {
-    let (first, rest) = pattern
-        .split_once('/')
-        .map_or((pattern, None), |(first, rest)| (first, Some(rest)));
+    let (first, rest) = match pattern.split_once('/') {
+        Some((first, rest)) => (first, Some(rest)),
+        None => (pattern, None),
+    };
     let first = if first.is_empty() { "*" } else { first };
     let wanted = glob::Pattern::new(first)
         .map_err(|error| format!("invalid pattern `{first}`: {}", error.msg))?;
     let fail = |error: std::io::Error| unreadable(directory, &error);
+
     let mut paths = Vec::new();
     for entry in Path::new(".").join(directory).read_dir().map_err(fail)? {
         // The kernel's work for each entry grows with the length of the path.
@@ -185,11 +207,14 @@ fn matching(
                  links, and include each directory only once"
             )
         })?;
+
         let name = entry.map_err(fail)?.file_name();
-        let (path, name) = (directory.join(&name), name.to_string_lossy());
+        let path = directory.join(&name);
+        let name = name.to_string_lossy();
         if name.starts_with('.') || !wanted.matches(&name) {
             continue;
         }
+
         // A final `*` would also match backups such as `a.toml~` and `a.toml.dpkg-old`.
         let is_config = !first.ends_with('*') || name.ends_with(".toml") || name.ends_with(".json");
         match rest {
@@ -198,6 +223,7 @@ fn matching(
             _ => {}
         }
     }
+
     paths.sort();
     Ok(paths)
 }

@@ -51,6 +51,7 @@ impl<'s> Document<'s> {
             .take(error.line().saturating_sub(1))
             .map(str::len)
             .sum();
+
         let message = error.to_string();
         let message = if part
             .get(line + error.column().saturating_sub(1)..)
@@ -58,8 +59,10 @@ impl<'s> Document<'s> {
         {
             "comments are not allowed"
         } else {
+            // serde_json appends a line number, but it counts from the start of `part`.
             message.split(" at line ").next().unwrap_or_default()
         };
+
         (
             self.span(part).start + line,
             format!("invalid JSON: {message} (column {})", error.column()),
@@ -76,6 +79,7 @@ impl<'s> Document<'s> {
             .deserialize_map(Members)
             .and_then(|members| parser.end().map(|()| members));
         let members = members.map_err(|error| self.error(part, &error))?;
+
         let mut table = DeTable::new();
         for (key, value) in members.into_iter().filter(|(_, value)| *value != "null") {
             let name = Spanned::new(self.span(key), self.string(key)?.into());
@@ -97,6 +101,7 @@ impl<'s> Document<'s> {
                 format!("values are nested more than {DEPTH_MAX} levels deep"),
             ));
         }
+
         let value = match part.as_bytes().first() {
             Some(b'{') => DeValue::Table(self.object(part, depth)?),
             Some(b'[') => {

@@ -11,7 +11,8 @@ use super::syntax::parse_file;
 /// Like [`super::parse`], with the files that [`super::read_includes`] has added.
 pub(crate) fn parse_merged<'s>(problems: &Problems<'s>) -> Option<Spanned<DeTable<'s>>> {
     let source = problems.source;
-    let (mut merged, mut is_complete) = (DeTable::new(), true);
+    let mut merged = DeTable::new();
+    let mut is_complete = true;
     for file in std::iter::once(source).chain(source.included()) {
         let Some(mut table) = parse_file(problems, file, file.start).map(Spanned::into_inner)
         else {
@@ -21,6 +22,7 @@ pub(crate) fn parse_merged<'s>(problems: &Problems<'s>) -> Option<Spanned<DeTabl
         table.remove("include");
         merge(&mut merged, shift_table(table, file.start), "", problems);
     }
+
     is_complete.then(|| Spanned::new(0..0, merged))
 }
 
@@ -31,6 +33,7 @@ fn merge<'s>(into: &mut DeTable<'s>, from: DeTable<'s>, path: &str, problems: &P
             into.insert(key, value);
             continue;
         };
+
         let field = format!("{path}{}", key.get_ref());
         let (file, line) = problems.source.locate(old.span().start);
         let remedy = match (old.get_mut(), value.into_inner()) {
@@ -51,6 +54,7 @@ fn merge<'s>(into: &mut DeTable<'s>, from: DeTable<'s>, path: &str, problems: &P
             }
             _ => "remove one of the definitions",
         };
+
         problems.add(
             key.span().start,
             field,

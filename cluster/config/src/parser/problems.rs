@@ -36,6 +36,13 @@ impl<T> Checked<T> {
     }
 }
 
+/// How many tokens and tables a text has.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Size {
+    pub(super) tokens: usize,
+    pub(super) tables: usize,
+}
+
 /// Collects errors and warnings while a file is read.
 #[derive(Debug)]
 pub struct Problems<'s> {
@@ -45,7 +52,7 @@ pub struct Problems<'s> {
     /// The indexes in `found` of the errors about invalid UTF-8.
     undecoded: RefCell<Vec<usize>>,
     /// The tokens and tables parsed so far. Their limits apply to all files together.
-    pub(super) parsed: Cell<(usize, usize)>,
+    pub(super) parsed: Cell<Size>,
     /// The declared keys of each table, if they are being collected.
     outlines: Option<RefCell<Vec<Outline>>>,
 }
@@ -101,7 +108,8 @@ impl<'s> Problems<'s> {
 
     /// The error about invalid UTF-8 with the lowest line number.
     pub(super) fn first_undecoded(&self) -> Option<ConfigError> {
-        let (found, indexes) = (self.found.borrow(), self.undecoded.borrow());
+        let found = self.found.borrow();
+        let indexes = self.undecoded.borrow();
         indexes
             .iter()
             .map(|index| &found[*index])
@@ -123,6 +131,7 @@ impl<'s> Problems<'s> {
         if self.is_full() {
             return;
         }
+
         self.errors
             .update(|errors| errors + usize::from(!is_warning));
         let (file, line) = self.source.locate(offset);
@@ -150,6 +159,8 @@ impl<'s> Problems<'s> {
     pub fn finish<T>(self, value: Option<T>) -> Result<T, ConfigErrors> {
         let mut found = self.found.into_inner();
         let any_error = self.errors.get() > 0;
+
+        // The main file comes first.
         found.sort_by_cached_key(|error| {
             (
                 error.file != self.source.path,
@@ -157,9 +168,11 @@ impl<'s> Problems<'s> {
                 error.line,
             )
         });
+
         // The TOML parser may report the same error several times.
         let mut seen = BTreeSet::new();
         found.retain(|error| seen.insert(error.to_string()));
+
         match value {
             Some(value) if !any_error => {
                 self.source.warnings.borrow_mut().extend(found);

@@ -21,14 +21,17 @@ pub(crate) fn rewrite(text: &str, old: &Value, new: &Value) -> Result<String, St
     if is_json(text) {
         return Ok(format!("{new:#}\n"));
     }
+
     let mut document = text
         .parse::<DocumentMut>()
         .map_err(|error| error.message().to_owned())?;
     update(document.as_item_mut(), old, new)?;
+
     let mut edited = document.to_string();
     if text.contains("\r\n") {
         edited = edited.replace("\r\n", "\n").replace('\n', "\r\n");
     }
+
     // Where tables are interleaved, a new header could take over another table's subtables.
     if values(&edited)? != *new {
         return Err(
@@ -41,6 +44,7 @@ pub(crate) fn rewrite(text: &str, old: &Value, new: &Value) -> Result<String, St
 fn update(item: &mut Item, old: &Value, new: &Value) -> Result<(), String> {
     let has_headers = item.as_table().is_some_and(|table| !table.is_dotted());
     let are_tables = |items: &[Value]| !items.is_empty() && items.iter().all(Value::is_object);
+
     match (old, new) {
         _ if old == new => {}
         (Value::Object(old), Value::Object(new)) if !new.is_empty() || has_headers => {
@@ -53,6 +57,7 @@ fn update(item: &mut Item, old: &Value, new: &Value) -> Result<(), String> {
                     update(item, old, value)?;
                     continue;
                 }
+
                 let mut item = Item::Value(inline(value)?);
                 if has_headers {
                     item = item
@@ -86,9 +91,11 @@ fn update(item: &mut Item, old: &Value, new: &Value) -> Result<(), String> {
     Ok(())
 }
 
-/// For each new item, the old one that it continues: one that is equal or has its name, or else one in its place.
+/// For each new item, the index of the old item that it replaces. That is an equal item or one with the same name, or
+/// else an otherwise unused item at the same position.
 fn origins(old: &[Value], new: &[Value]) -> Vec<Option<usize>> {
-    let (mut origins, mut next) = (Vec::new(), 0);
+    let mut origins = Vec::new();
+    let mut next = 0;
     for item in new {
         let is_same =
             |old: &Value| old == item || item["name"].is_string() && old["name"] == item["name"];
@@ -96,6 +103,8 @@ fn origins(old: &[Value], new: &[Value]) -> Vec<Option<usize>> {
         next = found.map_or(next, |at| at + 1);
         origins.push(found);
     }
+
+    // An item without a match takes the place of the next old item, unless that one is kept.
     let kept = BTreeSet::from_iter(origins.iter().flatten().copied());
     next = 0;
     for origin in &mut origins {
@@ -121,6 +130,25 @@ fn update_tables(tables: &mut ArrayOfTables, old: &[Value], new: &[Value]) -> Re
     Ok(())
 }
 
+/// The whitespace and comments between two items of an array.
+struct Gap {
+    /// The rest of the previous item's line.
+    end: String,
+    /// What follows, up to the next item.
+    lead: String,
+}
+
+/// Joins the `end` of one [`Gap`] and the `lead` of another.
+fn join_gap(end: &str, lead: &str) -> String {
+    // A comment must not swallow what follows it.
+    let line_break = if end.contains('#') && !lead.starts_with('\n') {
+        "\n"
+    } else {
+        ""
+    };
+    format!("{end}{line_break}{lead}")
+}
+
 /// Each item keeps the comments above it and the one at the end of its line.
 fn update_array(array: &mut Array, old: &[Value], new: &[Value]) -> Result<(), String> {
     let text = |raw: Option<&RawString>| {
@@ -128,50 +156,52 @@ fn update_array(array: &mut Array, old: &[Value], new: &[Value]) -> Result<(), S
             .unwrap_or_default()
             .to_owned()
     };
-    // The text before each item and before the bracket, split into the rest of the previous line and what follows.
-    let (mut gaps, mut gap) = (Vec::new(), String::new());
+
+    // One gap before each item, and one before the closing bracket.
+    let mut gaps = Vec::new();
+    let mut gap = String::new();
     for item in array.iter().map(Some).chain([None]) {
         gap += &text(item.map_or(Some(array.trailing()), |item| item.decor().prefix()));
         let (end, lead) = gap.split_at(gap.find('\n').unwrap_or(0));
-        gaps.push((end.to_owned(), lead.to_owned()));
+        gaps.push(Gap {
+            end: end.to_owned(),
+            lead: lead.to_owned(),
+        });
         gap = text(item.and_then(|item| item.decor().suffix()));
     }
+
+    // New items are indented like the last item that starts a line.
     let mut indents = gaps[..old.len()]
         .iter()
-        .filter_map(|(_, lead)| lead.rfind('\n').map(|at| &lead[at..]));
+        .filter_map(|gap| gap.lead.rfind('\n').map(|at| &gap.lead[at..]));
     let separator = indents.next_back().unwrap_or(" ");
-    let join = |end: &str, lead: &str| {
-        // A comment must not swallow what follows it.
-        let line_break = if end.contains('#') && !lead.starts_with('\n') {
-            "\n"
-        } else {
-            ""
-        };
-        format!("{end}{line_break}{lead}")
-    };
+
     let written = Vec::from_iter(array.iter().cloned());
     array.clear();
-    let mut end = gaps[0].0.as_str();
+    let mut end = gaps[0].end.as_str();
     for (new, origin) in new.iter().zip(origins(old, new)) {
         let mut item = Item::Value(inline(new)?);
         if let Some(at) = origin {
             item = Item::Value(written[at].clone());
             update(&mut item, &old[at], new)?;
         }
-        let lead = match origin.map(|at| gaps[at].1.as_str()) {
+
+        let lead = match origin.map(|at| gaps[at].lead.as_str()) {
             Some(lead) if lead.contains('\n') => lead,
-            _ if array.is_empty() && !gaps[0].1.contains('\n') => &gaps[0].1,
+            _ if array.is_empty() && !gaps[0].lead.contains('\n') => &gaps[0].lead,
             Some(_) if !array.is_empty() => " ",
             _ => separator,
         };
+
         array.push_formatted(
             item.into_value()
                 .map_err(|_| "expected a value")?
-                .decorated(join(end, lead), ""),
+                .decorated(join_gap(end, lead), ""),
         );
-        end = origin.map_or("", |at| &gaps[at + 1].0);
+        end = origin.map_or("", |at| &gaps[at + 1].end);
     }
-    array.set_trailing(join(end, &gaps[old.len()].1));
+
+    array.set_trailing(join_gap(end, &gaps[old.len()].lead));
     Ok(())
 }
 

@@ -75,6 +75,8 @@ impl Source {
 
     fn read_from(path: &Path, file: std::io::Result<impl Read>) -> Result<Self, ConfigErrors> {
         let mut bytes = Vec::new();
+
+        // One byte more than the limit shows that the file exceeds it.
         let read = file.and_then(|file| file.take(BYTES_MAX + 1).read_to_end(&mut bytes));
         let decoded = match read {
             Err(error) => Err(format!("cannot read the file: {error}")),
@@ -84,6 +86,7 @@ impl Source {
             )),
             Ok(_) => decode(&bytes),
         };
+
         let (text, undecoded) = decoded.map_err(|message| ConfigErrors::for_file(path, message))?;
         Ok(Self {
             text,
@@ -172,18 +175,22 @@ fn decode_with(
     if bytes.starts_with(&[0xff, 0xfe, 0, 0]) || bytes.starts_with(&[0, 0, 0xfe, 0xff]) {
         return Err("UTF-32 is not supported; save the file as UTF-8".to_owned());
     }
+
     let (encoding, body) = match Encoding::for_bom(bytes) {
         Some((encoding, bom_len)) => (encoding, &bytes[bom_len..]),
         None => (detect_encoding(bytes), bytes),
     };
     let (text, undecoded) = if encoding == UTF_8 {
-        str::from_utf8(body)
-            .map_or_else(|_| not_unicode(body), |text| (text.to_owned(), Vec::new()))
+        match str::from_utf8(body) {
+            Ok(text) => (text.to_owned(), Vec::new()),
+            Err(_) => not_unicode(body),
+        }
     } else {
         let text = encoding.decode_without_bom_handling_and_without_replacement(body);
         let broken = || format!("invalid {}; save the file as UTF-8", encoding.name());
         (text.ok_or_else(broken)?.into_owned(), Vec::new())
     };
+
     if let Some(at) = text.find('\0') {
         let line = 1 + text[..at].matches('\n').count();
         return Err(format!("not a text file: line {line} contains a NUL byte"));
@@ -193,9 +200,11 @@ fn decode_with(
 
 /// Decodes a spreadsheet export. The flag is set if it was not valid Unicode and was read as Windows-1252.
 pub fn spreadsheet_text(bytes: &[u8]) -> Result<(String, bool), String> {
+    // The signatures of ZIP archives (such as .xlsx) and of OLE files (such as .xls).
     if bytes.starts_with(b"PK\x03\x04") || bytes.starts_with(&[0xd0, 0xcf, 0x11, 0xe0]) {
         return Err("workbooks and archives are not supported; save the sheet as CSV".to_owned());
     }
+
     let mut is_guessed = false;
     let (text, _) = decode_with(bytes, |_| {
         is_guessed = true;
@@ -220,6 +229,7 @@ fn utf_8(bytes: &[u8]) -> Decoded {
     for chunk in bytes.utf8_chunks() {
         text.push_str(chunk.valid());
         if let Some(first) = chunk.invalid().first() {
+            // Record only the start of a run of invalid bytes.
             if undecoded.is_empty() || !chunk.valid().is_empty() {
                 undecoded.push((text.len(), *first));
             }
@@ -234,6 +244,7 @@ fn normalize_newlines(text: String) -> String {
     if text.split('\r').skip(1).all(|rest| rest.starts_with('\n')) {
         return text;
     }
+
     let mut normalized = String::with_capacity(text.len());
     let mut characters = text.chars().peekable();
     while let Some(character) = characters.next() {

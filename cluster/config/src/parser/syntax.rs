@@ -8,7 +8,7 @@ use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 use toml_parser::lexer::TokenKind;
 
-use super::problems::Problems;
+use super::problems::{Problems, Size};
 use super::source::{Source, decode};
 use super::{confusables, duplicates, json};
 
@@ -28,11 +28,13 @@ enum SyntaxError {
     Other(String),
 }
 
-/// Counts tokens without storing them. Fails with the offset at which a limit is exceeded.
-fn check_size(
-    text: &str,
-    (mut tokens, mut tables): (usize, usize),
-) -> Result<(usize, usize), (usize, String)> {
+/// Adds the size of `text` to `counted`, without storing the tokens. Fails with the offset at which a limit is
+/// exceeded.
+fn check_size(text: &str, counted: Size) -> Result<Size, (usize, String)> {
+    let Size {
+        mut tokens,
+        mut tables,
+    } = counted;
     let mut previous = TokenKind::Newline;
     for token in toml_parser::Source::new(text).lex() {
         tokens += 1;
@@ -42,6 +44,7 @@ fn check_size(
             TokenKind::LeftSquareBracket if previous == TokenKind::Newline => tables += 1,
             _ => {}
         }
+
         if tokens > TOKENS_MAX || tables > TABLES_MAX {
             let message = format!(
                 "the file exceeds the limit of {TOKENS_MAX} TOML tokens or {TABLES_MAX} tables; load large \
@@ -51,16 +54,17 @@ fn check_size(
         }
         previous = token.kind();
     }
-    Ok((tokens, tables))
+
+    Ok(Size { tokens, tables })
 }
 
 /// Refuses uploaded files that would together take too much memory to parse.
 pub fn check_upload_size<'t>(texts: impl IntoIterator<Item = &'t str>) -> Result<(), String> {
     match texts
         .into_iter()
-        .try_fold((0, 0), |counted, text| check_size(text, counted))
+        .try_fold(Size::default(), |counted, text| check_size(text, counted))
     {
-        Ok((..=UPLOAD_TOKENS_MAX, ..=UPLOAD_TABLES_MAX)) => Ok(()),
+        Ok(size) if size.tokens <= UPLOAD_TOKENS_MAX && size.tables <= UPLOAD_TABLES_MAX => Ok(()),
         _ => Err(format!(
             "the upload exceeds the limit of {UPLOAD_TOKENS_MAX} tokens or {UPLOAD_TABLES_MAX} tables; use \
              `leasehold network apply`"
@@ -83,24 +87,30 @@ pub(super) fn parse_file<'s>(
         SyntaxError::NotUtf8(message) => problems.add_undecoded(start + at, message),
         SyntaxError::Other(message) => problems.add(start + at, "", message),
     };
-    let parsed = check_size(&source.text, problems.parsed.get());
-    problems.parsed.set(
-        parsed
-            .map_err(|(at, message)| report(at, SyntaxError::Other(message)))
-            .ok()?,
-    );
+
+    match check_size(&source.text, problems.parsed.get()) {
+        Ok(size) => problems.parsed.set(size),
+        Err((at, message)) => {
+            report(at, SyntaxError::Other(message));
+            return None;
+        }
+    }
+
     let table = if json::is_json(&source.text) {
-        json::parse(&source.text)
-            .map_err(|(at, message)| {
+        match json::parse(&source.text) {
+            Ok(table) => table,
+            Err((at, message)) => {
                 report(
                     at,
                     cause(source, at, "JSON").unwrap_or(SyntaxError::Other(message)),
-                )
-            })
-            .ok()?
+                );
+                return None;
+            }
+        }
     } else {
         parse_toml(source, report)?
     };
+
     for (at, byte) in undecoded_values(source, table.get_ref())
         .into_iter()
         .take(PRINTED_MAX)
@@ -118,11 +128,12 @@ fn parse_toml(
         let (table, errors) = DeTable::parse_recoverable(&source.text);
         (errors.is_empty().then_some(table), errors)
     } else {
-        DeTable::parse(&source.text).map_or_else(
-            |error| (None, vec![error]),
-            |table| (Some(table), Vec::new()),
-        )
+        match DeTable::parse(&source.text) {
+            Ok(table) => (Some(table), Vec::new()),
+            Err(error) => (None, vec![error]),
+        }
     };
+
     let mut causes = BTreeMap::new();
     for (index, error) in errors.iter().enumerate() {
         let offset = error.span().map_or(0, |span| span.start);
@@ -130,7 +141,7 @@ fn parse_toml(
         let explain = || cause(source, offset, "TOML").map(|cause| report(offset, cause));
         match causes.entry(source.line(offset)).or_insert_with(explain) {
             Some(()) => {}
-            // Each explanation scans the file.
+            // Only errors that will be printed are explained, because each explanation scans the file.
             None if index < PRINTED_MAX && error.message() == "duplicate key" => {
                 let (at, message) = duplicates::explain(source, offset);
                 report(at, SyntaxError::Other(message));
@@ -155,11 +166,13 @@ fn cause(source: &Source, offset: usize, format: &str) -> Option<SyntaxError> {
     {
         return Some(SyntaxError::NotUtf8(source.undecoded_message(*at, *byte)));
     }
+
     if line.trim_start().starts_with("```") {
         return Some(SyntaxError::Other(
             "unexpected Markdown code fence; delete this line".to_owned(),
         ));
     }
+
     let (column, confusable) = confusables::find_in_line(line)?;
     Some(SyntaxError::Other(format!(
         "invalid {format}: column {column} contains {confusable}"
@@ -172,6 +185,7 @@ fn undecoded_values(source: &Source, root: &DeTable<'_>) -> Vec<(usize, u8)> {
     if source.undecoded.is_empty() {
         return found;
     }
+
     let mut scan = |text: &str, span: std::ops::Range<usize>| {
         let first = source.undecoded.partition_point(|(at, _)| *at < span.start);
         if let Some(&(at, byte)) = source.undecoded.get(first)
@@ -181,6 +195,7 @@ fn undecoded_values(source: &Source, root: &DeTable<'_>) -> Vec<(usize, u8)> {
             found.push((at, byte));
         }
     };
+
     let mut tables = vec![root];
     let mut values = Vec::new();
     while let Some(table) = tables.pop() {
@@ -207,6 +222,7 @@ pub fn uploaded_text(bytes: &[u8]) -> Result<String, String> {
     if undecoded.is_empty() {
         return Ok(text);
     }
+
     let mut source = Source::new(Path::new(""), &text);
     source.undecoded = undecoded;
     let problems = Problems::new(&source);

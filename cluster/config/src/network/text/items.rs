@@ -61,6 +61,7 @@ fn test(wire: &v1::ClientTest) -> Option<(String, toml::Value)> {
         let numbers: Vec<i64> = wire.values.iter().map(number).collect();
         return Some(("architecture".to_owned(), numbers.into()));
     }
+
     let test = TESTS.iter().find(|test| test.field == wire.field())?;
     let values: Vec<String> = wire
         .values
@@ -82,6 +83,7 @@ pub(crate) fn host(dictionary: &Dictionary, mut wire: v1::Host) -> KeyValues {
             (test.write)(identifier_mut(&mut wire, test.key)?).into(),
         ))
     }));
+
     if let Some((_, value)) = keys.iter_mut().find(|(key, _)| *key == "link_layer")
         && !wire.other_link_layers.is_empty()
     {
@@ -91,6 +93,7 @@ pub(crate) fn host(dictionary: &Dictionary, mut wire: v1::Host) -> KeyValues {
             .collect::<Vec<_>>()
             .into();
     }
+
     keys.extend(wire.iaid.map(|iaid| ("iaid", iaid.into())));
     for (key, is_address) in [("addresses", true), ("prefixes", false)] {
         let fixed = wire
@@ -104,6 +107,7 @@ pub(crate) fn host(dictionary: &Dictionary, mut wire: v1::Host) -> KeyValues {
             toml::Value::Array(fixed.map(|fixed| fixed.to_string().into()).collect()),
         ));
     }
+
     keys.push(("hostname", wire.hostname.into()));
     for (key, secs) in [
         ("preferred_lifetime", wire.preferred_lifetime_secs),
@@ -115,6 +119,7 @@ pub(crate) fn host(dictionary: &Dictionary, mut wire: v1::Host) -> KeyValues {
             keys.push((key, value));
         }
     }
+
     keys.push(("identify_by", wire.identify_by.into()));
     keys.push(("description", wire.description.into()));
     keys.push(("classes", wire.classes.into()));
@@ -122,6 +127,8 @@ pub(crate) fn host(dictionary: &Dictionary, mut wire: v1::Host) -> KeyValues {
         "options",
         OptionsText::new(dictionary, wire.options.as_ref()).0.into(),
     ));
+
+    // Omit empty values.
     keys.retain(|(_, value)| match value {
         toml::Value::Array(items) => !items.is_empty(),
         toml::Value::Table(table) => !table.is_empty(),
@@ -164,6 +171,7 @@ impl LinkText {
     pub(super) fn new(dictionary: &Dictionary, link: &Link, mut wire: v1::Link) -> Self {
         let values = KeyValues::new(LINK, &mut wire);
         let mut selectors = wire.selectors;
+
         // The first selector is written in its short form if it has only an Interface-Id.
         let is_short = |selector: &v1::LinkSelector| {
             let interface_id = selector.interface_id.clone();
@@ -177,6 +185,7 @@ impl LinkText {
             .first()
             .is_some_and(is_short)
             .then(|| selectors.remove(0));
+
         Self {
             name: wire.name,
             // Include the length even for /128, because the parser requires it.
@@ -244,6 +253,7 @@ impl PoolText {
             IaKind::Na => (Some(bounds), None, None),
             IaKind::Pd => (None, Some(bounds), Some(geometry.length_bits())),
         };
+
         let mut values = KeyValues::new(POOL, &mut wire);
         values.0.sort_by_key(|(key, _)| sort_position(key));
         Self {

@@ -97,6 +97,7 @@ fn text(network: &Network) -> NetworkText {
     fill_implicit_defaults(&mut wire);
     // A checked network has no invalid definition.
     let dictionary = Dictionary::new(&wire.definitions).unwrap_or_default();
+
     // Both forms have their items in the same order.
     let links = network.links.iter().zip(std::mem::take(&mut wire.links));
     let pools = network.pools.iter().zip(std::mem::take(&mut wire.pools));

@@ -22,6 +22,7 @@ impl OptionsText {
         if !raw.is_empty() {
             table.insert("raw".to_owned(), toml::Value::Table(table_of(raw)));
         }
+
         let computed = wire
             .map(|wire| wire.computed.as_slice())
             .unwrap_or_default();
@@ -38,6 +39,7 @@ impl OptionsText {
                 &option.expression,
             );
         }
+
         let mut forced: Vec<String> = options
             .iter()
             .filter(|option| option.forced)
@@ -53,6 +55,7 @@ impl OptionsText {
         if !forced.is_empty() {
             table.insert("force".to_owned(), forced.into());
         }
+
         let unset: Vec<String> = wire
             .iter()
             .flat_map(|wire| &wire.unset)
