@@ -22,6 +22,7 @@ impl FlexId {
         let Some(hook) = hooks.find(is_flex_id) else {
             return Self::default();
         };
+
         let parameters = &hook["parameters"];
         let mut replacement = None;
         if parameters["replace-client-id"] == true {
@@ -37,10 +38,8 @@ impl FlexId {
 
     /// The DUID and IAID under which Kea looks for the lease.
     pub(super) fn client_of(&self, lease: &Lease) -> (Vec<u8>, u32) {
-        let (duid, relay) = (
-            lease.binding.duid.as_bytes(),
-            lease.extra.as_ref().and_then(LeaseExtra::relay),
-        );
+        let duid = lease.binding.duid.as_bytes();
+        let relay = lease.extra.as_ref().and_then(LeaseExtra::relay);
         let duid = match self
             .replacement
             .as_ref()
@@ -49,13 +48,12 @@ impl FlexId {
             Some(line) => line.pseudo_duid(),
             None => duid.to_vec(),
         };
-        (
-            duid,
-            if self.ignores_iaid {
-                0
-            } else {
-                lease.binding.iaid.0
-            },
-        )
+
+        let iaid = if self.ignores_iaid {
+            0
+        } else {
+            lease.binding.iaid.0
+        };
+        (duid, iaid)
     }
 }

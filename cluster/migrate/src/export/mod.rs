@@ -73,64 +73,46 @@ struct Row {
     expire_unix: u64,
 }
 
+/// The columns `fqdn_fwd`, `fqdn_rev` and `hostname`, with which Kea removes the DNS records when the lease ends.
+#[derive(Default)]
+struct NameColumns {
+    forward: bool,
+    reverse: bool,
+    name: String,
+}
+
+/// The cluster's unexpired leases, as Kea needs them.
+#[derive(Default)]
+struct ConvertedLeases {
+    rows: Vec<Row>,
+    /// The addresses and prefixes for which Kea has no subnet.
+    unmatched: Vec<String>,
+    /// The names of the pools that have leases.
+    pools: BTreeSet<String>,
+    /// The DUID that has an active lease of each host, by the host's name.
+    clients: BTreeMap<String, Vec<u8>>,
+}
+
 /// Runs `leasehold export`. Fails on store or file errors, or if some leases or hosts cannot be exported.
 pub fn run(command: &ExportCommand) -> Result<(), Failure> {
     let Server::Kea { file, out, store } = &command.to;
     let mut subnets =
         Subnets::read(file).map_err(|why| Failure::new(ExitKind::Configuration, why))?;
     let (network, leases, hosts) = runtime()?.block_on(fetch(&store.access()?.sticky()))?;
-    let now_unix = jiff::Timestamp::now().as_second().cast_unsigned();
-    let (mut rows, mut unmatched, mut pools) = (Vec::new(), Vec::new(), BTreeSet::new());
+
     let links: BTreeMap<&str, _> = network
         .links
         .iter()
         .map(|link| (&*link.name, subnets.ids_for_link(link)))
         .collect();
-    let (mut clients, flex_id) = (BTreeMap::new(), FlexId::of(&subnets.server));
-    for info in leases {
-        let Some(lease) = info
-            .lease
-            .as_ref()
-            .and_then(|lease| Lease::try_from(lease).ok())
-        else {
-            continue;
-        };
-        let Some((valid_secs, left_secs)) = lifetime(&lease, &info, &network) else {
-            continue;
-        };
-        // A prefix reserved in Kea's host database belongs to a subnet on the host's link.
-        let link_subnet = || {
-            if info.fixed {
-                links.get(&*info.link_name)?.first().copied()
-            } else {
-                None
-            }
-        };
-        if !info.host.is_empty() && lease.state == LeaseState::Active {
-            clients.insert(info.host, lease.binding.duid.as_bytes().to_vec());
-        }
-        let name = info.lease.and_then(|lease| lease.name);
-        let subnet = match lease.binding.kind {
-            IaKind::Na => subnets.id_for_address(lease.prefix),
-            IaKind::Pd => subnets.id_for_delegated(lease.prefix).or_else(link_subnet),
-        };
-        pools.insert(info.pool_name);
-        match subnet {
-            Some(subnet) => {
-                let (duid, iaid) = flex_id.client_of(&lease);
-                rows.push(Row {
-                    lease,
-                    duid,
-                    iaid,
-                    name,
-                    subnet,
-                    valid_secs,
-                    expire_unix: now_unix + left_secs,
-                });
-            }
-            None => unmatched.push(lease.prefix.to_string()),
-        }
-    }
+    let ConvertedLeases {
+        rows,
+        unmatched,
+        pools,
+        clients,
+    } = convert_leases(leases, &network, &subnets, &links);
+
+    // Kea has only one server DUID, so use that of the relationship with the most pools in use.
     let busiest = network
         .relationships
         .iter()
@@ -144,12 +126,14 @@ pub fn run(command: &ExportCommand) -> Result<(), Failure> {
         });
     let keeps_duid = busiest
         .is_none_or(|relationship| set_server_id(&mut subnets.server, &relationship.server_duid));
+
     let mut reservations = Reservations::new(&subnets, &links);
     let omitted = hosts
         .iter()
         .filter(|host| !reservations.add(host, clients.get(&host.name)))
         .count();
     let (configuration, warnings) = reservations.finish();
+
     let mut files = vec![
         ("kea-leases6.csv", csv(&rows)),
         (CONFIGURATION, configuration),
@@ -162,6 +146,7 @@ pub fn run(command: &ExportCommand) -> Result<(), Failure> {
             .database
             .map(|dialect| ("kea-leases6.sql", sql(&rows, dialect))),
     );
+
     // The configuration may contain passwords, so its copy is no more readable than the original.
     write(
         out,
@@ -169,6 +154,7 @@ pub fn run(command: &ExportCommand) -> Result<(), Failure> {
         file.metadata()
             .map_or(0o600, |original| original.permissions().mode() & 0o666),
     )?;
+
     for (warning, items) in warnings {
         let more = Some(items.len().saturating_sub(EXAMPLES_MAX)).filter(|more| *more > 0);
         let more = more
@@ -191,6 +177,7 @@ pub fn run(command: &ExportCommand) -> Result<(), Failure> {
              other relationships will reach Kea when they rebind",
         );
     }
+
     let names: Vec<&str> = files.iter().map(|(name, _)| *name).collect();
     output::print(format_args!(
         "Wrote {} leases and {} hosts to {}: {}",
@@ -199,6 +186,7 @@ pub fn run(command: &ExportCommand) -> Result<(), Failure> {
         out.display(),
         names.join(", ")
     ))?;
+
     if unmatched.is_empty() {
         let why = format!("{omitted} hosts were not exported; add them to {CONFIGURATION}");
         return if omitted == 0 {
@@ -207,6 +195,7 @@ pub fn run(command: &ExportCommand) -> Result<(), Failure> {
             Err(Failure::new(ExitKind::Configuration, why))
         };
     }
+
     let examples = unmatched[..unmatched.len().min(EXAMPLES_MAX)].join(", ");
     let why = format!(
         "{} has no subnet or pool for {} leases, such as {examples}; add the missing subnets or pools and \
@@ -217,12 +206,74 @@ pub fn run(command: &ExportCommand) -> Result<(), Failure> {
     Err(Failure::new(ExitKind::Configuration, why))
 }
 
+/// Makes a row for each lease that has not expired. `links` has the subnet IDs of each link.
+fn convert_leases(
+    leases: Vec<v1::LeaseInfo>,
+    network: &v1::Network,
+    subnets: &Subnets,
+    links: &BTreeMap<&str, BTreeSet<u32>>,
+) -> ConvertedLeases {
+    let now_unix = jiff::Timestamp::now().as_second().cast_unsigned();
+    let flex_id = FlexId::of(&subnets.server);
+
+    let mut converted = ConvertedLeases::default();
+    for info in leases {
+        let Some(lease) = info
+            .lease
+            .as_ref()
+            .and_then(|lease| Lease::try_from(lease).ok())
+        else {
+            continue;
+        };
+        let Some((valid_secs, left_secs)) = lifetime(&lease, &info, network) else {
+            continue;
+        };
+
+        // A prefix reserved in Kea's host database belongs to a subnet on the host's link.
+        let link_subnet = || {
+            if info.fixed {
+                links.get(&*info.link_name)?.first().copied()
+            } else {
+                None
+            }
+        };
+        let subnet = match lease.binding.kind {
+            IaKind::Na => subnets.id_for_address(lease.prefix),
+            IaKind::Pd => subnets.id_for_delegated(lease.prefix).or_else(link_subnet),
+        };
+
+        if !info.host.is_empty() && lease.state == LeaseState::Active {
+            converted
+                .clients
+                .insert(info.host, lease.binding.duid.as_bytes().to_vec());
+        }
+        converted.pools.insert(info.pool_name);
+
+        let Some(subnet) = subnet else {
+            converted.unmatched.push(lease.prefix.to_string());
+            continue;
+        };
+        let (duid, iaid) = flex_id.client_of(&lease);
+        converted.rows.push(Row {
+            lease,
+            duid,
+            iaid,
+            name: info.lease.and_then(|lease| lease.name),
+            subnet,
+            valid_secs,
+            expire_unix: now_unix + left_secs,
+        });
+    }
+    converted
+}
+
 async fn fetch(
     access: &StoreAccess,
 ) -> Result<(v1::Network, Vec<v1::LeaseInfo>, Vec<v1::Host>), Failure> {
     let network = access
         .call(async |mut store| store.show_network(v1::ShowNetworkRequest::default()).await)
         .await?;
+
     let frontends = access
         .call(async |mut store| {
             store
@@ -242,13 +293,15 @@ async fn fetch(
         };
         output::eprint(format_args!("warning: {} {problem}", frontend.name));
     }
+
     let mut all = Vec::new();
     hosts::for_each(access, v1::ListHostsRequest::default(), |info| {
-        // As reservations, they would keep Kea from asking the outside system.
+        // Omit hosts from lookups. As reservations, they would keep Kea from asking the outside system.
         all.extend(info.host.filter(|host| host.answer.is_none()));
         true
     })
     .await?;
+
     Ok((
         network,
         access.leases(&v1::ListLeasesRequest::default()).await?,
@@ -279,6 +332,7 @@ fn lifetime(lease: &Lease, info: &v1::LeaseInfo, network: &v1::Network) -> Optio
     if ends == ClusterTime::NEVER {
         return Some((u32::MAX, u32::MAX.into()));
     }
+
     let left = ends
         .as_millis()
         .checked_sub(info.cluster_time_ms)?
@@ -286,6 +340,9 @@ fn lifetime(lease: &Lease, info: &v1::LeaseInfo, network: &v1::Network) -> Optio
     if left == 0 {
         return None;
     }
+
+    // The lifetime must cover the time that is left, and stay below `u32::MAX`, which means
+    // infinite.
     let valid = u64::from(lease.valid.finite_secs().unwrap_or(0)).max(left);
     Some((
         u32::try_from(valid).unwrap_or(u32::MAX).min(u32::MAX - 1),
@@ -298,7 +355,8 @@ fn lifetime(lease: &Lease, info: &v1::LeaseInfo, network: &v1::Network) -> Optio
 fn set_server_id(server: &mut Value, duid: &[u8]) -> bool {
     let (mut id, rest) = match *duid {
         [0, 1, a, b, c, d, e, f, ref rest @ ..] => {
-            let (htype, time) = (u16::from_be_bytes([a, b]), u32::from_be_bytes([c, d, e, f]));
+            let htype = u16::from_be_bytes([a, b]);
+            let time = u32::from_be_bytes([c, d, e, f]);
             (json!({ "type": "LLT", "htype": htype, "time": time }), rest)
         }
         [0, 2, a, b, c, d, ref rest @ ..] => (
@@ -311,6 +369,7 @@ fn set_server_id(server: &mut Value, duid: &[u8]) -> bool {
         ),
         _ => return false,
     };
+
     id["identifier"] = hex(rest).into();
     id["persist"] = (server["server-id"]["persist"] != false).into();
     server
@@ -332,15 +391,15 @@ impl Row {
         }
     }
 
-    /// The columns `fqdn_fwd`, `fqdn_rev` and `hostname`, with which Kea removes the records when the lease ends.
-    fn name(&self) -> (bool, bool, String) {
+    fn name(&self) -> NameColumns {
         let Some(name) = self
             .name
             .as_ref()
             .filter(|name| !name.is_cleared() && !self.is_declined())
         else {
-            return Default::default();
+            return NameColumns::default();
         };
+
         let is_forward = name.flags & u32::from(FLAG_S) != 0;
         // Delegated prefixes have no records.
         let is_skipped =
@@ -350,11 +409,12 @@ impl Row {
             |c: char| !c.is_ascii_alphanumeric() && !"-_.".contains(c),
             "-",
         );
-        (
-            is_forward && !is_skipped,
-            !is_skipped,
-            if is_skipped { text } else { text + "." },
-        )
+
+        NameColumns {
+            forward: is_forward && !is_skipped,
+            reverse: !is_skipped,
+            name: if is_skipped { text } else { text + "." },
+        }
     }
 
     /// The columns from `subnet_id` to `prefix_len`.
@@ -377,13 +437,17 @@ impl Row {
 }
 
 fn csv(rows: &[Row]) -> String {
-    rows.iter().fold(format!("{COLUMNS}\n"), |mut text, row| {
-        let (address, duid, state) = (
-            row.lease.prefix.ip(),
-            colon_hex(row.duid()),
-            u8::from(row.is_declined()),
-        );
-        let (forward, reverse, name) = row.name();
+    let mut text = format!("{COLUMNS}\n");
+    for row in rows {
+        let address = row.lease.prefix.ip();
+        let duid = colon_hex(row.duid());
+        let state = u8::from(row.is_declined());
+        let NameColumns {
+            forward,
+            reverse,
+            name,
+        } = row.name();
+
         // Writing into a String cannot fail.
         let _ = writeln!(
             text,
@@ -394,8 +458,8 @@ fn csv(rows: &[Row]) -> String {
             u8::from(forward),
             u8::from(reverse)
         );
-        text
-    })
+    }
+    text
 }
 
 /// Builds a script that replaces the contents of `lease6`. It detects the column types, which vary between Kea
@@ -413,53 +477,68 @@ fn sql(rows: &[Row], dialect: Dialect) -> String {
             has_binary_address("lease6")
         ),
     };
-    let values = |row: &Row| {
-        let (address, duid, valid, state) = (
-            row.lease.prefix.ip(),
-            hex(row.duid()),
-            row.valid_secs,
-            u8::from(row.is_declined()),
-        );
-        // For an infinite lease, `expire` holds the time of assignment.
-        let expire = if valid == u32::MAX {
-            row.expire_unix - u64::from(valid)
-        } else {
-            row.expire_unix
-        };
-        let (mut numbers, iaid) = (row.numbers(), row.lease.binding.iaid.0);
-        let (forward, reverse, name) = row.name();
-        if dialect == Dialect::MySql {
-            let address = format!("IF(@binary,INET6_ATON('{address}'),'{address}')");
-            return format!(
-                "({address},x'{duid}',{valid},FROM_UNIXTIME({expire}),{numbers},{forward},{reverse},'{name}',NULL,NULL,NULL,{state})"
-            );
-        }
-        if iaid.cast_signed() < 0
-            && let Some((before, after)) = numbers.rsplit_once(&format!(",{iaid},"))
-        {
-            numbers = format!(
-                "{before},CASE WHEN :'signed' THEN {} ELSE {iaid} END,{after}",
-                iaid.cast_signed()
-            );
-        }
-        format!(
-            "('{address}',decode('{duid}','hex'),{valid},to_timestamp({expire}),{numbers},{forward},{reverse},'{name}','',0,0,{state})"
-        )
-    };
+
     for chunk in rows.chunks(ROWS_PER_INSERT) {
         let _ = writeln!(
             text,
             "INSERT INTO lease6 ({columns}) VALUES\n{};",
-            chunk.iter().map(values).collect::<Vec<_>>().join(",\n")
+            chunk
+                .iter()
+                .map(|row| sql_values(row, dialect))
+                .collect::<Vec<_>>()
+                .join(",\n")
         );
     }
     text
+}
+
+/// One row of an `INSERT` statement.
+fn sql_values(row: &Row, dialect: Dialect) -> String {
+    let address = row.lease.prefix.ip();
+    let duid = hex(row.duid());
+    let valid = row.valid_secs;
+    let state = u8::from(row.is_declined());
+    let mut numbers = row.numbers();
+    let NameColumns {
+        forward,
+        reverse,
+        name,
+    } = row.name();
+
+    // For an infinite lease, `expire` holds the time of assignment.
+    let expire = if valid == u32::MAX {
+        row.expire_unix - u64::from(valid)
+    } else {
+        row.expire_unix
+    };
+
+    if dialect == Dialect::MySql {
+        let address = format!("IF(@binary,INET6_ATON('{address}'),'{address}')");
+        return format!(
+            "({address},x'{duid}',{valid},FROM_UNIXTIME({expire}),{numbers},{forward},{reverse},'{name}',NULL,NULL,NULL,{state})"
+        );
+    }
+
+    // If the `iaid` column is a signed 32-bit integer, a large IAID must be written as a negative number.
+    let iaid = row.lease.binding.iaid.0;
+    if iaid.cast_signed() < 0
+        && let Some((before, after)) = numbers.rsplit_once(&format!(",{iaid},"))
+    {
+        numbers = format!(
+            "{before},CASE WHEN :'signed' THEN {} ELSE {iaid} END,{after}",
+            iaid.cast_signed()
+        );
+    }
+    format!(
+        "('{address}',decode('{duid}','hex'),{valid},to_timestamp({expire}),{numbers},{forward},{reverse},'{name}','',0,0,{state})"
+    )
 }
 
 fn write(dir: &Path, files: &[(&str, String)], configuration_mode: u32) -> Result<(), Failure> {
     let write_error = |path: &Path, why: String| {
         Failure::other(format!("cannot write {}: {why}", path.display()))
     };
+
     if let Some(existing) = files
         .iter()
         .map(|(name, _)| dir.join(name))
@@ -470,16 +549,15 @@ fn write(dir: &Path, files: &[(&str, String)], configuration_mode: u32) -> Resul
             "the file already exists; specify a different directory".to_owned(),
         ));
     }
+
     std::fs::create_dir_all(dir).map_err(|error| write_error(dir, error.to_string()))?;
-    files.iter().try_for_each(|(name, text)| {
-        write_new(
-            &dir.join(name),
-            text,
-            if *name == CONFIGURATION {
-                configuration_mode
-            } else {
-                0o666
-            },
-        )
-    })
+    for (name, text) in files {
+        let mode = if *name == CONFIGURATION {
+            configuration_mode
+        } else {
+            0o666
+        };
+        write_new(&dir.join(name), text, mode)?;
+    }
+    Ok(())
 }

@@ -53,7 +53,8 @@ fn include(list: &mut Value, item: Value) {
 
 impl<'e> Reservations<'e> {
     pub(super) fn new(subnets: &'e Subnets, links: &'e BTreeMap<&'e str, BTreeSet<u32>>) -> Self {
-        let (server, mut old) = (&subnets.server, BTreeMap::<_, &Value>::new());
+        let server = &subnets.server;
+        let mut old = BTreeMap::<_, &Value>::new();
         let scopes = list(server, "shared-networks")
             .iter()
             .chain([server])
@@ -74,6 +75,8 @@ impl<'e> Reservations<'e> {
                 old.extend(identifier.map(|identifier| ((id, identifier), reservation)));
             }
         }
+
+        // Allocate the names as the import did, to map them back to Kea's spelling.
         let defined = list(server, "client-classes")
             .iter()
             .map(|class| &class["name"]);
@@ -81,11 +84,13 @@ impl<'e> Reservations<'e> {
             .values()
             .copied()
             .flat_map(|reservation| list(reservation, "client-classes"));
-        let (mut names, mut seen) = (NameAllocator::default(), BTreeSet::new());
+        let mut names = NameAllocator::default();
+        let mut seen = BTreeSet::new();
         let classes = defined
             .chain(used)
             .filter_map(Value::as_str)
             .filter(|name| seen.insert(*name));
+
         Self {
             subnets,
             links,
@@ -114,6 +119,7 @@ impl<'e> Reservations<'e> {
             );
             return false;
         };
+
         let identifiers = self.identifiers(host, client);
         // In a shared network, Kea prefers the subnet that has the reservation, so copies could move the client.
         let was_in = |id: &u32| {
@@ -124,6 +130,7 @@ impl<'e> Reservations<'e> {
         if placed.keys().any(was_in) {
             placed.retain(|id, fixed| !fixed.is_empty() || was_in(id));
         }
+
         self.shares_addresses |= identifiers.len() > 1;
         if host.iaid.is_some() {
             self.warn(
@@ -137,6 +144,7 @@ impl<'e> Reservations<'e> {
                 "Kea has no lifetimes for hosts, so those of the subnet or class apply",
             );
         }
+
         let settings = self.settings(host);
         for (identifier, (id, fixed)) in identifiers
             .iter()
@@ -154,6 +162,7 @@ impl<'e> Reservations<'e> {
                 .entry(identifier.clone())
                 .or_insert_with(|| settings.clone());
             reservation[identifier.0] = colon_hex(&identifier.1).into();
+
             for key in ["comment", "user-context"] {
                 if let Some((_, old)) = old
                     && let Some(value) = old.get(key)
@@ -183,16 +192,18 @@ impl<'e> Reservations<'e> {
             .chain(&host.resolved)
             .flat_map(convert::prefix)
         {
-            let id = match prefix.is_address() {
-                true => self.subnets.id_for_address(prefix),
-                false if host.link.is_empty() => Some(GLOBAL),
-                false => self
-                    .subnets
+            let id = if prefix.is_address() {
+                self.subnets.id_for_address(prefix)
+            } else if host.link.is_empty() {
+                Some(GLOBAL)
+            } else {
+                self.subnets
                     .id_for_delegated(prefix)
-                    .or_else(|| link?.first().copied()),
+                    .or_else(|| link?.first().copied())
             };
             placed.entry(id?).or_default().push(prefix);
         }
+
         if placed.is_empty() {
             placed.extend(
                 link.cloned()
@@ -208,6 +219,7 @@ impl<'e> Reservations<'e> {
         if let Some(value) = host.duid.strip_prefix(&PSEUDO_DUID_TYPE) {
             return vec![("flex-id", value.to_vec())];
         }
+
         let hardware = [&host.link_layer]
             .into_iter()
             .chain(&host.other_link_layers);
@@ -216,6 +228,7 @@ impl<'e> Reservations<'e> {
             .chain([("duid", host.duid.clone())])
             .filter(|(_, bytes)| !bytes.is_empty())
             .collect();
+
         let mut port = vec![
             (18, &host.interface_id),
             (37, &host.remote_id),
@@ -240,6 +253,7 @@ impl<'e> Reservations<'e> {
                 "not exported, because Kea has no flex_id hook for this identifier",
             ),
         };
+
         self.warn(host, warning);
         identifiers
     }
@@ -270,12 +284,14 @@ impl<'e> Reservations<'e> {
             let dot = if host.hostname.contains('.') { "." } else { "" };
             settings["hostname"] = format!("{}{dot}", host.hostname.trim_end_matches('.')).into();
         }
+
         for class in &host.classes {
             include(
                 &mut settings["client-classes"],
                 self.classes.get(class).copied().unwrap_or(class).into(),
             );
         }
+
         let Some(v1::DhcpOptions {
             options,
             unset,
@@ -291,6 +307,7 @@ impl<'e> Reservations<'e> {
                 "computed options are omitted; use Kea's flex_option hook",
             );
         }
+
         for entry in options.iter().flat_map(option_data) {
             include(&mut settings["option-data"], entry);
         }
@@ -331,6 +348,7 @@ impl<'e> Reservations<'e> {
                 include(enabled, (*key).into());
             }
         }
+
         for key in ["hosts-database", "hosts-databases"]
             .into_iter()
             .filter(|key| server.remove(*key).is_some())
@@ -341,36 +359,38 @@ impl<'e> Reservations<'e> {
                 .or_default()
                 .insert(key.to_owned());
         }
+
         let global = self.by_subnet.remove(&GLOBAL);
-        let flags = [
-            ("reservations-global", true, global.is_some()),
-            ("ip-reservations-unique", false, self.shares_addresses),
-        ];
-        let (mut ids, mut by_subnet) = (self.subnets.ids.iter(), self.by_subnet);
+        let has_global = global.is_some();
+        let mut ids = self.subnets.ids.iter();
+        let mut by_subnet = self.by_subnet;
         let mut fill_subnets = |scope: &mut Map<String, Value>| {
             for (subnet, id) in objects(scope, "subnet6").zip(&mut ids) {
                 subnet.insert("id".to_owned(), (*id).into());
                 replace_reservations(subnet, by_subnet.remove(id));
             }
         };
+
         for network in objects(&mut server, "shared-networks") {
             fill_subnets(network);
             replace_reservations(network, None);
         }
         fill_subnets(&mut server);
         replace_reservations(&mut server, global);
-        server.extend(
-            flags
-                .into_iter()
-                .filter(|(.., is_needed)| *is_needed)
-                .map(|(key, value, _)| (key.to_owned(), value.into())),
-        );
+
+        if has_global {
+            server.insert("reservations-global".to_owned(), true.into());
+        }
+        if self.shares_addresses {
+            server.insert("ip-reservations-unique".to_owned(), false.into());
+        }
+
         let mut text = String::new();
-        for byte in format!("{:#}\n", json!({ "Dhcp6": server })).chars() {
-            if byte.is_ascii() {
-                text.push(byte)
+        for character in format!("{:#}\n", json!({ "Dhcp6": server })).chars() {
+            if character.is_ascii() {
+                text.push(character)
             } else {
-                text += &format!("\\u{:04x}", u32::from(byte))
+                text += &format!("\\u{:04x}", u32::from(character))
             }
         }
         (text, self.warnings)
@@ -408,16 +428,26 @@ fn replace_reservations(
 
 /// Vendor sub-options get separate entries, so that Kea merges them with inherited ones.
 fn option_data(option: &v1::DhcpOption) -> Vec<Value> {
-    let entry = |space: &str, code: u32, data: &[u8], is_forced: bool| json!({ "space": space, "code": code, "csv-format": false, "data": hex(data), "always-send": is_forced });
+    let entry = |space: &str, code: u32, data: &[u8], is_forced: bool| {
+        json!({
+            "space": space,
+            "code": code,
+            "csv-format": false,
+            "data": hex(data),
+            "always-send": is_forced
+        })
+    };
     let (vendor, mut rest) = match option.data.split_first_chunk::<4>() {
         Some(parts) if option.code == VENDOR_OPTS => parts,
         _ => return vec![entry("dhcp6", option.code, &option.data, option.forced)],
     };
+
     let space = format!("vendor-{}", u32::from_be_bytes(*vendor));
     // Only cable modems request individual sub-options. Kea 2.2 ignores their request if option 17 itself is set.
     let sends_all = option.forced || *vendor != CABLELABS.to_be_bytes();
     let mut entries =
         Vec::from_iter(sends_all.then(|| entry("dhcp6", VENDOR_OPTS, vendor, option.forced)));
+
     while let [a, b, c, d, ref tail @ ..] = *rest
         && let Some((data, after)) = tail.split_at_checked(u16::from_be_bytes([c, d]).into())
     {

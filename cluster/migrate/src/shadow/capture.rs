@@ -19,6 +19,8 @@ use socket2::{Domain, SockFilter, Socket, Type};
 pub(super) const SERVER_PORT: u16 = 547;
 /// Enough for a few seconds of a busy server's traffic.
 const BUFFER_LEN: usize = 32 << 20;
+/// The first bytes of a pcapng file.
+const PCAPNG_MAGIC: &[u8] = b"\n\r\r\n";
 
 #[derive(Debug)]
 pub(super) struct Datagram {
@@ -51,20 +53,22 @@ fn datagram(
     let Some(NetSlice::Ipv6(ip)) = &packet.net else {
         return None;
     };
+
     let is_dhcp = |ports: [u16; 2]| ports.contains(&SERVER_PORT);
     let Some(TransportSlice::Udp(udp)) = &packet.transport else {
         if !ip.is_payload_fragmented() {
             return None;
         }
+
+        // Fragments are not reassembled. The first one starts with the UDP ports.
         let [a, b, c, d] = *ip.payload().payload.first_chunk()?;
         return is_dhcp([u16::from_be_bytes([a, b]), u16::from_be_bytes([c, d])])
             .then_some(CaptureEvent::Missed(1));
     };
+
     is_dhcp([udp.source_port(), udp.destination_port()]).then(|| {
-        let (source, destination) = (
-            (ip.header().source_addr(), udp.source_port()),
-            ip.header().destination_addr(),
-        );
+        let source = (ip.header().source_addr(), udp.source_port());
+        let destination = ip.header().destination_addr();
         CaptureEvent::Datagram(Datagram {
             at,
             interface,
@@ -74,6 +78,51 @@ fn datagram(
             payload: udp.payload().to_vec(),
         })
     })
+}
+
+/// Decodes one frame of the capture file at `path`. Fails if its link type is not supported.
+fn frame_event(
+    path: &Path,
+    kind: DataLink,
+    data: &[u8],
+    original_len: u32,
+    at: Duration,
+) -> Result<Option<CaptureEvent>, String> {
+    let packet = match kind {
+        DataLink::ETHERNET => SlicedPacket::from_ethernet(data).ok(),
+        DataLink::RAW | DataLink::IPV6 => SlicedPacket::from_ip(data).ok(),
+        DataLink::LINUX_SLL | DataLink::LINUX_SLL2 => {
+            // The offset of the EtherType in the header, and the header's length.
+            let (type_at, len) = if kind == DataLink::LINUX_SLL {
+                (14, 16)
+            } else {
+                (0, 20)
+            };
+            data.split_at_checked(len).and_then(|(header, rest)| {
+                let ether_type = u16::from_be_bytes([header[type_at], header[type_at + 1]]);
+                SlicedPacket::from_ether_type(EtherType(ether_type), rest).ok()
+            })
+        }
+        other => {
+            return Err(format!(
+                "{}: unsupported link type {other:?}: capture on Ethernet, or with -i any",
+                path.display()
+            ));
+        }
+    };
+
+    let link_layer = match kind {
+        DataLink::ETHERNET | DataLink::LINUX_SLL => data.get(6..),
+        DataLink::LINUX_SLL2 => data.get(12..),
+        _ => None,
+    };
+    let link_layer = link_layer.and_then(<[u8]>::first_chunk).copied();
+
+    let truncated =
+        (packet.is_none() && data.len() < original_len as usize).then_some(CaptureEvent::Missed(1));
+    Ok(packet
+        .and_then(|packet| datagram(&packet, at, 0, link_layer))
+        .or(truncated))
 }
 
 /// Passes the datagrams in a pcap or pcapng file to `handle` until it returns `false`.
@@ -89,49 +138,16 @@ pub(super) fn read(
     };
     let mut file = BufReader::new(File::open(path).map_err(|error| describe(&error))?);
     let mut frame = |kind, data: &[u8], original_len: u32, at| {
-        let packet = match kind {
-            DataLink::ETHERNET => SlicedPacket::from_ethernet(data).ok(),
-            DataLink::RAW | DataLink::IPV6 => SlicedPacket::from_ip(data).ok(),
-            DataLink::LINUX_SLL | DataLink::LINUX_SLL2 => {
-                let (type_at, len) = if kind == DataLink::LINUX_SLL {
-                    (14, 16)
-                } else {
-                    (0, 20)
-                };
-                data.split_at_checked(len).and_then(|(header, rest)| {
-                    SlicedPacket::from_ether_type(
-                        EtherType(u16::from_be_bytes([header[type_at], header[type_at + 1]])),
-                        rest,
-                    )
-                    .ok()
-                })
-            }
-            other => {
-                return Err(format!(
-                    "{}: unsupported link type {other:?}: capture on Ethernet, or with -i any",
-                    path.display()
-                ));
-            }
-        };
-        let link_layer = match kind {
-            DataLink::ETHERNET | DataLink::LINUX_SLL => data.get(6..),
-            DataLink::LINUX_SLL2 => data.get(12..),
-            _ => None,
-        };
-        let link_layer = link_layer.and_then(<[u8]>::first_chunk).copied();
-        let truncated = (packet.is_none() && data.len() < original_len as usize)
-            .then_some(CaptureEvent::Missed(1));
-        Ok(packet
-            .and_then(|packet| datagram(&packet, at, 0, link_layer))
-            .or(truncated)
-            .is_none_or(&mut handle))
+        let event = frame_event(path, kind, data, original_len, at)?;
+        Ok::<_, String>(event.is_none_or(&mut handle))
     };
+
     // An interrupted capture leaves a truncated file, whose complete packets are still usable.
     let mut broken = None;
     if file
         .fill_buf()
         .map_err(|error| describe(&error))?
-        .starts_with(b"\n\r\r\n")
+        .starts_with(PCAPNG_MAGIC)
     {
         let mut reader = PcapNgReader::new(file).map_err(|error| describe(&error))?;
         while let Some(Ok((block, _))) = reader
@@ -161,6 +177,7 @@ pub(super) fn read(
             }
         }
     }
+
     handle(CaptureEvent::End(broken.map(|()| {
         format!(
             "{} is truncated; comparing the complete packets only",
@@ -176,6 +193,7 @@ pub(super) fn interfaces_matching(text: &str) -> Result<Vec<String>, String> {
         glob::Pattern::new(text).map_err(|error| format!("invalid pattern `{text}`: {error}"))?;
     let all = nix::net::if_::if_nameindex()
         .map_err(|error| format!("cannot list the interfaces: {error}"))?;
+
     let names = all
         .iter()
         .map(|found| found.name().to_string_lossy().into_owned());
@@ -194,11 +212,13 @@ pub(super) fn open(name: &str) -> Result<Socket, String> {
     let describe = |error: std::io::Error| {
         format!("cannot capture on {name}: {error}. This requires root or CAP_NET_RAW")
     };
+
     let socket = Socket::new(Domain::PACKET, Type::DGRAM, None).map_err(describe)?;
     socket.attach_filter(&filter()).map_err(describe)?;
     if socket::setsockopt(&socket, sockopt::RcvBufForce, &BUFFER_LEN).is_err() {
         socket.set_recv_buffer_size(BUFFER_LEN).map_err(describe)?;
     }
+
     let address = libc::sockaddr_ll {
         sll_family: libc::AF_PACKET.try_into().unwrap_or_default(),
         // Only an `ETH_P_ALL` socket sees outgoing packets.
@@ -216,6 +236,7 @@ pub(super) fn open(name: &str) -> Result<Socket, String> {
     // SAFETY: the pointer refers to an initialised `sockaddr_ll` that outlives the call, which copies it.
     let address = unsafe { LinkAddr::from_raw(std::ptr::from_ref(&address).cast(), None) };
     let address = address.ok_or(Errno::EINVAL);
+
     let bound = socket::setsockopt(&socket, sockopt::RxqOvfl, &1)
         .and_then(|()| socket::bind(socket.as_raw_fd(), &address?));
     bound
@@ -231,16 +252,22 @@ fn filter() -> [SockFilter; 12] {
     const KEEP: u16 = 0x06;
     const PROTOCOL: u32 = 0xffff_f000;
     let port = SERVER_PORT.into();
+
+    // Each instruction has a code, how many instructions to skip if it is true and if it is false, and a value.
     [
+        // Drop anything but IPv6.
         (LOAD_HALF, 0, 0, PROTOCOL),
         (IF_EQUAL, 0, 9, 0x86dd),
+        // By the Next Header field, keep fragments and drop anything else but UDP.
         (LOAD_BYTE, 0, 0, 6),
         (IF_EQUAL, 6, 0, 44),
         (IF_EQUAL, 0, 6, 17),
+        // Check the source port, then the destination port.
         (LOAD_HALF, 0, 0, 40),
         (IF_EQUAL, 3, 0, port),
         (LOAD_HALF, 0, 0, 42),
         (IF_EQUAL, 1, 0, port),
+        // Keeping 0 bytes drops the packet.
         (KEEP, 0, 0, 0),
         (KEEP, 0, 0, u32::MAX),
         (KEEP, 0, 0, 0),
@@ -255,7 +282,10 @@ pub(super) fn listen(
     started: Instant,
     sender: &SyncSender<CaptureEvent>,
 ) {
-    let (mut buffer, mut control, mut dropped) = (vec![0; 1 << 16], nix::cmsg_space!(u32), 0);
+    let mut buffer = vec![0; 1 << 16];
+    let mut control = nix::cmsg_space!(u32);
+    let mut dropped = 0;
+
     loop {
         let mut parts = [IoSliceMut::new(&mut buffer)];
         let message = match socket::recvmsg::<LinkAddr>(
@@ -272,6 +302,8 @@ pub(super) fn listen(
                 );
             }
         };
+
+        // The kernel reports the total number of packets that it has dropped for this socket.
         let count = message
             .cmsgs()
             .into_iter()
@@ -283,15 +315,18 @@ pub(super) fn listen(
         let missed = count
             .map(|count| count.wrapping_sub(std::mem::replace(&mut dropped, count)))
             .filter(|missed| *missed > 0);
+
         // On loopback, each packet is captured twice.
         let is_copy = message.address.is_some_and(|from| {
             from.hatype() == libc::ARPHRD_LOOPBACK && from.pkttype() == libc::PACKET_OUTGOING
         });
-        let (len, link_layer) = (message.bytes, message.address.and_then(|from| from.addr()));
+        let len = message.bytes;
+        let link_layer = message.address.and_then(|from| from.addr());
         let event = match SlicedPacket::from_ip(&buffer[..len]) {
             Ok(packet) if !is_copy => datagram(&packet, started.elapsed(), interface, link_layer),
             _ => None,
         };
+
         if let Some(missed) = missed
             && sender.send(CaptureEvent::Missed(missed.into())).is_err()
         {

@@ -114,33 +114,22 @@ impl Comparison<'_, '_> {
         let kind = |response: Option<&ServerMessage<'_>>| {
             response.map_or("none".to_owned(), |response| format!("{:?}", response.kind))
         };
-        self.record_if_different("answer", [live, ours].map(kind), |this| match (live, ours) {
-            (_, None) if this.event.reason == "no_link" && this.event.relays.is_empty() => {
-                "no link is set for directly attached clients: use --interface NAME=LINK or --link".to_owned()
+        self.record_if_different("answer", [live, ours].map(kind), |this| {
+            match (live, ours) {
+                (_, None) => this.explain_silence(),
+                (None, _) => {
+                    format!(
+                        "the network file allows this client{}",
+                        this.classes_suffix()
+                    )
+                }
+                _ => "determined by the link's `rapid_commit`".to_owned(),
             }
-            (_, None) if this.event.reason == "client_not_allowed" => {
-                format!("{}{}", this.event.text, this.classes_suffix())
-            }
-            (_, None) if this.event.reason == "no_link" => {
-                let value = this
-                    .event
-                    .relays
-                    .last()
-                    .and_then(|relay| <[u8; 16]>::try_from(&relay.link_address[..]).ok());
-                format!(
-                    "no link matches the relay's link-address {}",
-                    std::net::Ipv6Addr::from(value.unwrap_or_default())
-                )
-            }
-            (_, None) => this.event.text.clone(),
-            (None, _) => {
-                format!("the network file allows this client{}", this.classes_suffix())
-            }
-            _ => "determined by the link's `rapid_commit`".to_owned(),
         });
         let Some((live, ours)) = live.zip(ours) else {
             return;
         };
+
         self.record_if_different(
             "status",
             [live, ours].map(|response| status(response.status)),
@@ -149,6 +138,7 @@ impl Comparison<'_, '_> {
                 None => "Leasehold reports failures inside each IA".to_owned(),
             },
         );
+
         // Clients use the preference only in an Advertise.
         if [live.kind, ours.kind] == [ServerMessageKind::Advertise; 2] {
             let preference =
@@ -160,6 +150,7 @@ impl Comparison<'_, '_> {
                 )
             });
         }
+
         let before = self.differences.len();
         let ias: BTreeSet<_> = live
             .ias
@@ -173,6 +164,7 @@ impl Comparison<'_, '_> {
         for key in &ias {
             self.compare_leases(key.0, key.1, both(*key));
         }
+
         // Timers depend on the lifetimes of all leases, so compare them only if the leases match.
         let leases_match = self.differences.len() == before;
         for [live, ours] in ias
@@ -201,7 +193,27 @@ impl Comparison<'_, '_> {
                 break;
             }
         }
+
         self.compare_options(live, ours);
+    }
+
+    /// Why Leasehold does not respond to the message.
+    fn explain_silence(&self) -> String {
+        match (self.event.reason.as_str(), self.event.relays.last()) {
+            ("no_link", None) => {
+                "no link is set for directly attached clients: use --interface NAME=LINK or --link"
+                    .to_owned()
+            }
+            ("no_link", Some(relay)) => {
+                let address = <[u8; 16]>::try_from(&relay.link_address[..]).unwrap_or_default();
+                format!(
+                    "no link matches the relay's link-address {}",
+                    std::net::Ipv6Addr::from(address)
+                )
+            }
+            ("client_not_allowed", _) => format!("{}{}", self.event.text, self.classes_suffix()),
+            _ => self.event.text.clone(),
+        }
     }
 
     /// Describes where a lease comes from. Addresses from the same pool are considered equivalent.
@@ -224,6 +236,7 @@ impl Comparison<'_, '_> {
         } else {
             "prefix"
         };
+
         let [live, ours] = ias.map(assigned_leases);
         if live.is_empty()
             && ours.is_empty()
@@ -236,6 +249,7 @@ impl Comparison<'_, '_> {
                 "Leasehold records only leases from pools and host reservations".to_owned()
             });
         }
+
         let sources = [&live, &ours].map(|leases| {
             leases
                 .iter()
@@ -248,6 +262,8 @@ impl Comparison<'_, '_> {
                 .map(|(prefix, _)| *prefix)
                 .collect::<BTreeSet<_>>()
         });
+
+        // Different addresses from the same pool matter only if one is reserved, or the client is renewing it.
         let is_renewal = self.message.is_some_and(|message| {
             matches!(message.kind, MessageKind::Renew | MessageKind::Rebind)
         });
@@ -261,6 +277,7 @@ impl Comparison<'_, '_> {
         let matters = |prefix: &Prefix| {
             self.machine.reservation(*prefix).is_some() || is_renewal && is_requested(prefix)
         };
+
         if live.is_empty()
             || sources[0] != sources[1]
             || prefixes[0].symmetric_difference(&prefixes[1]).any(matters)
@@ -275,6 +292,7 @@ impl Comparison<'_, '_> {
                     .find(is_same_ia)
                     .map(|ia| &*ia.refusal)
                     .filter(|reason| !reason.is_empty());
+
                 let [live, ours] = sources.map(|all| Vec::from_iter(all).join(" and "));
                 let live = if live.is_empty() {
                     "the live server assigns none".to_owned()
@@ -289,6 +307,7 @@ impl Comparison<'_, '_> {
                 format!("{live}; {ours}{}", this.classes_suffix())
             });
         }
+
         // `ours` is not empty here: `live` is not, and both have the same sources.
         for (live_prefix, live) in &live {
             let (prefix, ours) = ours
@@ -319,6 +338,7 @@ impl Comparison<'_, '_> {
                 this.source(prefix)
             )
         });
+
         if live.preferred_secs.abs_diff(ours.preferred_secs) > 1
             || live.valid_secs.abs_diff(ours.valid_secs) > 1
         {
@@ -363,9 +383,12 @@ impl Comparison<'_, '_> {
                 false,
             );
         };
-        let (name, delta) = (&pool.name, live.valid_secs.abs_diff(ours.valid_secs));
+
+        let name = &pool.name;
+        let delta = live.valid_secs.abs_diff(ours.valid_secs);
         let is_first_lease = ours.valid_secs == pool.mclt.to_wire()
             && (ours.valid_secs < live.valid_secs || pool.mclt != pool.valid);
+
         let reason = if is_first_lease {
             format!(
                 "the first lease is limited to the `mclt` of pool {name}; the first renewal gets the full lifetime"

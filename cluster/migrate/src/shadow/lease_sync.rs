@@ -40,6 +40,7 @@ fn assigned_leases(response: Option<&ServerMessage<'_>>) -> Vec<v1::ImportedLeas
     let Some(reply) = response.filter(|response| response.kind == ServerMessageKind::Reply) else {
         return Vec::new();
     };
+
     let all = reply
         .ias
         .iter()
@@ -56,6 +57,7 @@ fn import(twin: &mut Twin, leases: Vec<v1::ImportedLease>) {
             .lease(leasehold_proto::convert::prefix(lease.prefix.as_ref()?).ok()?)
     };
     twin.learnt += leases.iter().filter(|lease| known(lease).is_none()).count();
+
     if !leases.is_empty() {
         twin.apply(Command::ImportLeases(v1::ImportLeases {
             leases,
@@ -79,6 +81,7 @@ pub(super) fn before_request(
     let mut held: Vec<_> = listed
         .map(|(ia, lease)| to_imported(duid, (ia.kind, ia.iaid), &lease, RELEASED_SECS))
         .collect();
+
     let is_unknown = |lease: &v1::ImportedLease| {
         let mut same = live
             .ias
@@ -101,6 +104,7 @@ pub(super) fn before_request(
         MessageKind::Release | MessageKind::Decline => held.retain(|lease| !is_unknown(lease)),
         _ => held.clear(),
     }
+
     import(twin, held);
 }
 
@@ -121,5 +125,6 @@ pub(super) fn after_response(
             twin.apply(Command::FreeLease(prefix));
         }
     }
+
     import(twin, live);
 }

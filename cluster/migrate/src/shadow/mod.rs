@@ -17,6 +17,7 @@ mod twin;
 mod tests;
 
 use std::collections::BTreeMap;
+use std::net::Ipv6Addr;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::mpsc::{self, RecvTimeoutError};
@@ -40,7 +41,7 @@ use leasehold_proto::v1;
 use nix::sys::signal::{SigSet, Signal};
 
 use capture::CaptureEvent;
-use compare::Comparison;
+use compare::{Comparison, Difference};
 use pairs::{Pair, Pairs};
 use tally::Tally;
 use twin::Twin;
@@ -77,10 +78,16 @@ pub struct ShadowCommand {
     output: Output,
 }
 
+/// What is needed to rebuild the twin.
+struct TwinInputs {
+    wire: v1::Network,
+    hosts: Vec<v1::Host>,
+    interfaces: Vec<Interface>,
+}
+
 struct Shadow {
     twin: Twin,
-    /// The inputs needed to rebuild the twin.
-    twin_inputs: (v1::Network, Vec<v1::Host>, Vec<Interface>),
+    twin_inputs: TwinInputs,
     network: Arc<Network>,
     dictionary: Dictionary,
     /// The server DUIDs in the network file.
@@ -107,49 +114,8 @@ pub fn run(command: &ShadowCommand) -> Result<(), Failure> {
         .map(|file| read_hosts(file, &network.definitions))
         .transpose()
         .map_err(config_error)?;
-    let sources = command.interface.iter().map(|arg| {
-        arg.split_once('=')
-            .map_or((&arg[..], None), |(name, link)| (name, Some(link)))
-    });
-    let sources = sources.chain(
-        command
-            .read
-            .as_ref()
-            .map(|_| ("capture", command.link.as_deref())),
-    );
-    let links = || network.links.iter().map(|link| link.name.as_str());
-    if let Some(unknown) = sources
-        .clone()
-        .filter_map(|(_, link)| link)
-        .find(|name| !links().any(|link| link == *name))
-    {
-        return Err(Failure::usage(format!(
-            "there is no link `{unknown}`{}",
-            did_you_mean(unknown, links())
-        )));
-    }
-    let mut selected = BTreeMap::new();
-    for (pattern, link) in sources {
-        let names = if command.read.is_some() {
-            vec![pattern.to_owned()]
-        } else {
-            capture::interfaces_matching(pattern).map_err(Failure::other)?
-        };
-        for name in names {
-            if name == pattern || !selected.contains_key(&name) {
-                selected.insert(name, link.map(str::to_owned));
-            }
-        }
-    }
-    let interfaces: Vec<_> = (1..)
-        .zip(selected)
-        .map(|(index, (name, link))| Interface {
-            index,
-            name,
-            link,
-            relays: true,
-        })
-        .collect();
+    let interfaces = select_interfaces(command, &network)?;
+
     let mut shadow = Shadow::new(network, &hosts.unwrap_or_default(), interfaces.clone())
         .map_err(config_error)?;
     match &command.read {
@@ -158,8 +124,62 @@ pub fn run(command: &ShadowCommand) -> Result<(), Failure> {
             .listen(&interfaces, command.duration)
             .map_err(Failure::other)?,
     }
+
     let tally = shadow.finish();
     output::print(command.output.render(&tally, |tally| tally.text())?)
+}
+
+/// The interfaces to capture on, each with the link of its directly attached clients. A capture file counts as one
+/// interface.
+fn select_interfaces(
+    command: &ShadowCommand,
+    network: &v1::Network,
+) -> Result<Vec<Interface>, Failure> {
+    let mut sources = Vec::new();
+    for argument in &command.interface {
+        sources.push(match argument.split_once('=') {
+            Some((pattern, link)) => (pattern, Some(link)),
+            None => (argument.as_str(), None),
+        });
+    }
+    if command.read.is_some() {
+        sources.push(("capture", command.link.as_deref()));
+    }
+
+    let links = || network.links.iter().map(|link| link.name.as_str());
+    if let Some(unknown) = sources
+        .iter()
+        .filter_map(|(_, link)| *link)
+        .find(|name| !links().any(|link| link == *name))
+    {
+        return Err(Failure::usage(format!(
+            "there is no link `{unknown}`{}",
+            did_you_mean(unknown, links())
+        )));
+    }
+
+    let mut selected = BTreeMap::new();
+    for (pattern, link) in sources {
+        let names = if command.read.is_some() {
+            vec![pattern.to_owned()]
+        } else {
+            capture::interfaces_matching(pattern).map_err(Failure::other)?
+        };
+        for name in names {
+            // An exact name overrides a pattern. Among patterns, the first one wins.
+            if name == pattern || !selected.contains_key(&name) {
+                selected.insert(name, link.map(str::to_owned));
+            }
+        }
+    }
+
+    let interfaces = (1..).zip(selected).map(|(index, (name, link))| Interface {
+        index,
+        name,
+        link,
+        relays: true,
+    });
+    Ok(interfaces.collect())
 }
 
 impl Shadow {
@@ -174,10 +194,15 @@ impl Shadow {
             .map(|ours| ours.server_duid.clone())
             .collect();
         let dictionary = Dictionary::new(&wire.definitions).unwrap_or_default();
+
         let (twin, network) = Twin::new(wire.clone(), hosts, interfaces.clone())?;
         Ok(Self {
             twin,
-            twin_inputs: (wire, hosts.to_vec(), interfaces),
+            twin_inputs: TwinInputs {
+                wire,
+                hosts: hosts.to_vec(),
+                interfaces,
+            },
             network,
             dictionary,
             server_duids,
@@ -196,16 +221,22 @@ impl Shadow {
             .iter()
             .map(|interface| capture::open(&interface.name))
             .collect::<Result<_, _>>()?;
-        let (started, (sender, incoming)) = (Instant::now(), mpsc::sync_channel(QUEUE_LEN));
+
+        let started = Instant::now();
+        let (sender, incoming) = mpsc::sync_channel(QUEUE_LEN);
+
+        // New threads inherit the blocked signals, so only the thread that waits for them receives them.
         let signals = SigSet::from_iter([Signal::SIGINT, Signal::SIGTERM]);
         signals
             .thread_block()
             .map_err(|error| format!("cannot install signal handlers: {error}"))?;
+
         for (at, socket) in sockets.into_iter().enumerate() {
             let sender = sender.clone();
             std::thread::spawn(move || capture::listen(&socket, at, started, &sender));
         }
         std::thread::spawn(move || signals.wait().map(|_| sender.send(CaptureEvent::End(None))));
+
         self.is_live = true;
         output::eprint("Listening without responding. Press Ctrl-C to stop and print a summary.");
         while duration.is_none_or(|duration| started.elapsed() < duration) {
@@ -245,12 +276,18 @@ impl Shadow {
         while let Some(pair) = self.pairs.pop_overdue(now) {
             self.compare_pair(&pair);
         }
-        let (wire, hosts, interfaces) = &self.twin_inputs;
+
+        let TwinInputs {
+            wire,
+            hosts,
+            interfaces,
+        } = &self.twin_inputs;
         if self.twin.learnt >= LEARNT_MAX
             && let Ok(fresh) = Twin::new(wire.clone(), hosts, interfaces.clone())
         {
             (self.twin, self.network) = fresh;
         }
+
         self.twin.advance_to(now);
     }
 
@@ -268,11 +305,10 @@ impl Shadow {
             self.tally.missed_packets += 1;
             return;
         };
+
         // Readdress the message to the twin, so that a different server DUID does not mask other differences.
-        let (server, ours) = (
-            live.as_ref().and_then(|live| live.server_id),
-            self.network.relationships[0].server_duid.clone(),
-        );
+        let server = live.as_ref().and_then(|live| live.server_id);
+        let ours = self.network.relationships[0].server_duid.clone();
         let addressee = pairs::innermost(&datagram.payload)
             .and_then(|(inner, _)| pairs::option(inner, opt::SERVER_ID));
         let is_for_us = addressee.is_some_and(|addressee| {
@@ -283,12 +319,14 @@ impl Shadow {
         } else {
             None
         };
+
         let bytes = readdressed.as_ref().unwrap_or(&datagram.payload);
         let message = decode(bytes).ok().map(|decoded| decoded.message);
         if let Some((message, live)) = message.as_ref().zip(live.as_ref()) {
             lease_sync::before_request(&mut self.twin, message, live);
         }
-        let ((source, source_port), destination) = (datagram.source, datagram.destination);
+
+        let (source, source_port) = datagram.source;
         let interface_index = u32::try_from(datagram.interface + 1).unwrap_or(0);
         let event;
         (twin_response, event) = self.twin.handle(
@@ -296,25 +334,26 @@ impl Shadow {
                 bytes,
                 source,
                 source_port,
-                destination,
+                destination: datagram.destination,
                 interface_index,
                 link_layer: datagram.link_layer,
             },
             *client,
         );
+
         let response = twin_response
             .as_deref()
             .and_then(|response| ServerMessage::decode(pairs::innermost(response)?.0).ok());
-        let (network, dictionary, machine) = (&*self.network, &self.dictionary, &self.twin.machine);
         let mut comparison = Comparison {
-            network,
-            dictionary,
-            machine,
+            network: &self.network,
+            dictionary: &self.dictionary,
+            machine: &self.twin.machine,
             message: message.as_ref(),
             event: &event,
             differences: Vec::new(),
         };
         comparison.compare(live.as_ref(), response.as_ref());
+
         if let Some(server) =
             server.filter(|server| self.server_duids.iter().all(|duid| duid != server))
         {
@@ -327,24 +366,33 @@ impl Shadow {
                 "clients renew with the DUID of their current server: set `server_duid`".to_owned()
             });
         }
+
         let differences = comparison.differences;
-        self.tally.compared += 1;
         self.tally.answered += u64::from(live.is_some());
+        self.record(differences, &event, *client);
+
+        lease_sync::after_response(&mut self.twin, live.as_ref(), response.as_ref());
+    }
+
+    /// Counts a compared message and its differences.
+    fn record(&mut self, differences: Vec<Difference>, event: &v1::TraceEvent, client: Ipv6Addr) {
+        self.tally.compared += 1;
         self.tally.alike += u64::from(differences.is_empty());
         self.tally.only_expected += u64::from(
             !differences.is_empty() && differences.iter().all(|difference| difference.is_expected),
         );
+
         let client_label = if event.duid.is_empty() {
             client.to_string()
         } else {
             hex(&event.duid)
         };
+        let kind = if event.message.is_empty() {
+            "message"
+        } else {
+            &event.message
+        };
         for difference in differences {
-            let kind = if event.message.is_empty() {
-                "message"
-            } else {
-                &event.message
-            };
             let new = self
                 .tally
                 .add([kind, &event.link, &client_label], difference);
@@ -354,12 +402,11 @@ impl Shadow {
                 output::eprint(new.line());
             }
         }
-        lease_sync::after_response(&mut self.twin, live.as_ref(), response.as_ref());
     }
 
     fn finish(mut self) -> Tally {
-        (self.tally.unfinished, self.tally.lone_answers) =
-            (self.pairs.pending() as u64, self.pairs.unmatched_responses);
+        self.tally.unfinished = self.pairs.pending() as u64;
+        self.tally.lone_answers = self.pairs.unmatched_responses;
         self.tally.finish();
         self.tally
     }

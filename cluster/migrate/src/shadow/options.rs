@@ -26,7 +26,8 @@ const STRUCTURAL: [u16; 7] = [
 
 /// The flags and the name of a Client FQDN option.
 fn name(data: &[u8]) -> String {
-    let (mut name, mut rest) = (String::new(), data.get(1..).unwrap_or_default());
+    let mut name = String::new();
+    let mut rest = data.get(1..).unwrap_or_default();
     while let Some((label, after)) = rest
         .split_first()
         .and_then(|(len, rest)| rest.split_at_checked((*len).into()))
@@ -61,6 +62,7 @@ impl Comparison<'_, '_> {
             {
                 continue;
             }
+
             let about = catalogue::by_code(code).map_or(format!("option {code}"), |known| {
                 format!("option {code} ({})", known.name)
             });
@@ -85,6 +87,7 @@ impl Comparison<'_, '_> {
                 ..Default::default()
             },
         );
+
         match table.values().next() {
             _ if values.is_empty() => "none".to_owned(),
             _ if code == opt::CLIENT_FQDN => values.iter().map(|data| name(data)).collect(),
@@ -135,8 +138,10 @@ impl Comparison<'_, '_> {
 
     /// The most specific scope that sets this option for the client.
     fn option_scope(&self, code: u16) -> Option<String> {
-        let (network, event) = (self.network, self.event);
+        let network = self.network;
+        let event = self.event;
         let has = |options: &Options| options.values.iter().any(|option| option.code == code);
+
         let host = self
             .machine
             .host_named(&event.host)
@@ -153,6 +158,7 @@ impl Comparison<'_, '_> {
         let link = network
             .link_named(&event.link)
             .filter(|link| has(&link.options));
+
         let scopes = [
             host.map(|_| "the client's host reservation".to_owned()),
             class.map(|class| format!("class {}", class.name)),

@@ -47,6 +47,7 @@ fn option_range(message: &[u8], code: u16) -> Option<std::ops::Range<usize>> {
     } else {
         CLIENT_HEADER_LEN
     };
+
     loop {
         let [a, b, c, d] = *message.get(at..)?.first_chunk()?;
         let data = at + 4..at + 4 + usize::from(u16::from_be_bytes([c, d]));
@@ -87,6 +88,8 @@ pub(super) fn with_server_id(message: &[u8], server: &[u8], depth: usize) -> Opt
     } else {
         server.to_vec()
     };
+
+    // The two bytes before the option's data are its length.
     Some(
         [
             &message[..range.start - 2],
@@ -104,6 +107,7 @@ impl Pairs {
         let (inner, peer) = innermost(&datagram.payload)?;
         let [kind, a, b, c] = *inner.first_chunk()?;
         let is_response = matches!(kind, msg::ADVERTISE | msg::REPLY | msg::ADDR_REG_REPLY);
+
         // Ignore responses forged by clients, whether sent directly or through a relay.
         if is_response
             && (datagram.source.1 != SERVER_PORT
@@ -112,6 +116,7 @@ impl Pairs {
         {
             return None;
         }
+
         let client = peer.unwrap_or(if is_response {
             datagram.destination
         } else {
@@ -122,6 +127,7 @@ impl Pairs {
             [a, b, c],
             option(inner, opt::CLIENT_ID).unwrap_or_default().to_vec(),
         );
+
         if is_response {
             let pair = self
                 .numbers
@@ -134,6 +140,7 @@ impl Pairs {
                 ..pair
             });
         }
+
         // Ignore duplicates of a pending message.
         if kind != msg::RECONFIGURE && !self.numbers.contains_key(&key) {
             self.last_number += 1;

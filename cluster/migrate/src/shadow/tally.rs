@@ -54,11 +54,9 @@ impl DifferenceKind {
             ..
         } = self;
         let truncate = |value: &str| value.chars().take(SHOWN_MAX).collect::<String>();
-        let (live, ours, on) = (
-            truncate(&self.live),
-            truncate(&self.leasehold),
-            if link.is_empty() { "" } else { " on " },
-        );
+        let live = truncate(&self.live);
+        let ours = truncate(&self.leasehold);
+        let on = if link.is_empty() { "" } else { " on " };
         sanitize(&format!(
             "{message}{on}{link}: {about}: live {live}, Leasehold {ours}: {reason} (first: {client})"
         ))
@@ -79,6 +77,7 @@ impl Tally {
             reason,
             ..
         } = difference;
+
         let key = [message.to_owned(), link.to_owned(), about, reason];
         if let Some(at) = self.places.get(&key) {
             self.differences[*at].count += 1;
@@ -87,6 +86,7 @@ impl Tally {
             self.others += 1;
             return None;
         }
+
         self.places.insert(key.clone(), self.differences.len());
         let [message, link, about, reason] = key;
         self.differences.push(DifferenceKind {
@@ -114,6 +114,7 @@ impl Tally {
             .iter()
             .map(|kind| format!("{:>8}  {}", kind.count, kind.line()))
             .collect();
+
         let notes = [
             (self.others, "more differences of other kinds"),
             (
@@ -144,6 +145,7 @@ impl Tally {
                 .filter(|(count, _)| *count > 0)
                 .map(|(count, label)| format!("{count:>8}  {label}")),
         );
+
         lines.push(format!(
             "{} messages compared: {} same, {} different.",
             self.compared,

@@ -80,6 +80,7 @@ impl Twin {
                 .map(|pool| pool.name.clone())
                 .filter(|pool| !listed.contains(pool)),
         );
+
         let from_auto = v1::Relationship {
             preference: network.auto.take().map_or(0, |auto| auto.preference),
             ..Default::default()
@@ -93,6 +94,7 @@ impl Twin {
             ..first
         }];
         leasehold_model::network::complete(&mut network, None);
+
         let mut key = [0; 16];
         getrandom::fill(&mut key).map_err(|error| format!("cannot get random numbers: {error}"))?;
         let frontend = FrontendId::new(NAME).map_err(|error| error.to_string())?;
@@ -113,6 +115,7 @@ impl Twin {
             sink: ResponseSink::default(),
             event: None,
         };
+
         twin.apply(Command::Bootstrap(Bootstrap {
             id: ClusterId(1),
             cluster: NAME.into(),
@@ -131,6 +134,7 @@ impl Twin {
             .network()
             .cloned()
             .ok_or_else(|| format!("the network configuration was rejected: {outcome:?}"))?;
+
         for chunk in hosts.chunks(HOSTS_PER_COMMAND) {
             let Some(Outcome::Hosts(results)) = twin.apply(Command::PutHosts {
                 hosts: chunk.to_vec(),
@@ -149,6 +153,7 @@ impl Twin {
                 ));
             }
         }
+
         twin.manager.become_leader(twin.now, &twin.machine);
         twin.engine.set_interfaces(interfaces);
         twin.engine.connected(twin.now);
@@ -193,16 +198,20 @@ impl Twin {
 
     /// Exchanges messages between store and frontend until both are idle.
     fn settle(&mut self) {
-        let (mut up, mut down) = (Vec::new(), Vec::new());
+        let mut to_store = Vec::new();
+        let mut outputs = Vec::new();
         for _ in 0..ROUNDS_MAX {
             let now = self.now;
-            let is_due = [self.engine.next_deadline(), self.manager.next_deadline()]
-                .map(|at| at.is_some_and(|at| at <= now));
-            if is_due[0] {
+            let is_due = |deadline: Option<LocalTime>| deadline.is_some_and(|at| at <= now);
+            let is_engine_due = is_due(self.engine.next_deadline());
+            let is_manager_due = is_due(self.manager.next_deadline());
+
+            if is_engine_due {
                 self.engine.tick(now, &mut self.sink);
             }
-            self.engine.drain(now, &mut up);
-            for message in up.drain(..) {
+
+            self.engine.drain(now, &mut to_store);
+            for message in to_store.drain(..) {
                 match message {
                     ToStore::Trace(mut report) => {
                         self.event = report
@@ -216,6 +225,7 @@ impl Twin {
                         .receive(now, CONNECTION, message, &self.machine),
                 }
             }
+
             if self
                 .machine
                 .next_due()
@@ -223,14 +233,15 @@ impl Twin {
             {
                 self.commit(Vec::new());
             }
-            if is_due[1] {
+            if is_manager_due {
                 self.manager.tick(now, &self.machine);
             }
-            self.manager.drain(&mut down);
-            if down.is_empty() && is_due == [false; 2] {
+
+            self.manager.drain(&mut outputs);
+            if outputs.is_empty() && !is_engine_due && !is_manager_due {
                 return;
             }
-            for output in down.drain(..) {
+            for output in outputs.drain(..) {
                 match output {
                     ManagerOutput::Send(_, message) => {
                         self.engine.apply(now, message, &mut self.sink)
@@ -256,14 +267,19 @@ impl Twin {
         client: std::net::Ipv6Addr,
     ) -> (Option<Vec<u8>>, v1::TraceEvent) {
         self.settle();
-        (self.sink.committed, self.event) = (None, None);
+        self.sink.committed = None;
+        self.event = None;
+
         self.engine.set_traces(vec![TraceFilter {
             id: 1,
             client: TracedClient::Peer(client.to_bits()),
         }]);
+
         self.engine.begin_batch(self.now);
         self.engine.handle(self.now, packet, &mut self.sink);
         self.settle();
+
+        // The frontend may hold the message, and respond only after some time.
         for _ in 0..STEPS_MAX {
             if self.sink.committed.is_none()
                 && self
@@ -274,6 +290,7 @@ impl Twin {
                 self.advance(STEP);
             }
         }
+
         (
             self.sink.committed.take(),
             self.event.take().unwrap_or_default(),
