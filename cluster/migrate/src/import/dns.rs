@@ -30,6 +30,7 @@ pub(super) fn zone(
     } else if name.contains('*') {
         return parameter.refuse("wildcards are not supported; add a [[zone]] for each zone");
     }
+
     parameter.mark_converted();
     let is_loopback = |server: &String| {
         server == "::1"
@@ -42,6 +43,7 @@ pub(super) fn zone(
             "updates come from the store leader; replace the loopback address unless DNS runs there",
         );
     }
+
     let mut table = Table::new("[[zone]]");
     table.set("name", name);
     table.set("servers", servers);
@@ -64,9 +66,11 @@ impl Keys {
         algorithm: &str,
         secret: &str,
     ) {
-        let (name, algorithm) = (normalise(name), normalise(algorithm));
+        let name = normalise(name);
+        let algorithm = normalise(algorithm);
         let algorithm = algorithm.trim_end_matches(".sig-alg.reg.int");
         let secret: String = secret.split_whitespace().collect();
+
         let problem = if !ALGORITHMS.contains(&algorithm) {
             "the algorithm must be hmac-sha256, hmac-sha384 or hmac-sha512"
         } else if secret.is_empty() || data_encoding::BASE64.decode(secret.as_bytes()).is_err() {

@@ -145,6 +145,7 @@ impl Table {
         let line = |text: &mut String, line: &str| {
             text.extend(line.lines().map(|line| format!("{marker}{line}\n")));
         };
+
         if !self.keys.is_empty() {
             line(&mut text, self.header);
         }
@@ -152,6 +153,7 @@ impl Table {
             text += &comment(comments);
             line(&mut text, &format!("{key} = {value}"));
         }
+
         text += &comment(&self.option_comments);
         if !self.options.is_empty() {
             let owner = self.kind();
@@ -177,23 +179,19 @@ pub(crate) fn lifetime(secs: u32) -> String {
 
 /// Widens the global lifetime bounds to cover these values, because class lifetimes must lie within the bounds.
 pub(super) fn write_bounds(preferred: &[u32], valid: &[u32], table: &mut Table) {
-    let min_max = |all: &[u32]| {
-        (
-            all.iter().copied().min().unwrap_or(0),
-            all.iter().copied().max().unwrap_or(0),
-        )
-    };
-    let (preferred, valid) = (min_max(preferred), min_max(valid));
+    let min = |all: &[u32]| all.iter().copied().min().unwrap_or(0);
+    let max = |all: &[u32]| all.iter().copied().max().unwrap_or(0);
+
+    // A preferred lifetime cannot exceed the valid one.
+    let preferred_min = min(preferred).min(min(valid));
+    let preferred_max = max(preferred).min(max(valid));
+
     let comments =
         vec!["These bounds are wide enough for the lifetimes that classes set.".to_owned()];
-    table.set_with_comments(
-        "preferred_min",
-        lifetime(preferred.0.min(valid.0)),
-        comments,
-    );
-    table.set("preferred_max", lifetime(preferred.1.min(valid.1)));
-    table.set("valid_min", lifetime(valid.0));
-    table.set("valid_max", lifetime(valid.1));
+    table.set_with_comments("preferred_min", lifetime(preferred_min), comments);
+    table.set("preferred_max", lifetime(preferred_max));
+    table.set("valid_min", lifetime(min(valid)));
+    table.set("valid_max", lifetime(max(valid)));
 }
 
 /// Formats `texts` as TOML comments, sanitised so that no input can escape the comment.
@@ -219,6 +217,8 @@ pub(super) fn without_secret(line: &str) -> &str {
         .into_iter()
         .flat_map(|word| lower.match_indices(word))
         .map(|(at, word)| at + word.len());
+
+    // Cut after the first whole keyword, but only if a value seems to follow it.
     let end = ends
         .filter(|end| !line[*end..].starts_with(char::is_alphabetic))
         .min();
@@ -246,6 +246,7 @@ impl NameAllocator {
             .skip_while(|c| !c.is_ascii_alphanumeric())
             .take(NAME_LEN_MAX)
             .collect();
+
         let stem = Some(sanitised.trim_end_matches(['-', '.']))
             .filter(|stem| !stem.is_empty())
             .unwrap_or("unnamed");

@@ -100,14 +100,18 @@ pub(super) fn render(
                 .to_owned(),
         );
     }
+
     let is_for_csv =
         |table: &mut Table| settings.hosts.is_some() && table.is_host() && !table.is_commented_out;
     let mut hosts = Vec::new();
+
+    // Hosts for the CSV file are validated with the rest, unless there are too many.
     if tables.iter().filter(|table| table.is_host()).count() > VALIDATED_HOSTS_MAX {
         hosts.extend(tables.extract_if(.., is_for_csv));
     }
     repair(&mut tables, origins, &settings.file, report);
     hosts.extend(tables.extract_if(.., is_for_csv));
+
     let text = format!(
         "{header}\n{}{footer}",
         tables.iter().map(Table::text).collect::<String>()
@@ -122,6 +126,7 @@ pub(super) fn render(
 fn stateless_link(tables: &[Table]) -> Table {
     let mut link = Table::new("[[link]]");
     link.set("name", "lan");
+
     // Such wide prefixes would make a reserved address valid behind every relay.
     if tables
         .iter()
@@ -148,6 +153,7 @@ fn csv(hosts: &[Table]) -> String {
             cell
         }
     };
+
     let rows = hosts
         .iter()
         .map(|host| COLUMNS.map(|key| escape(host.cell(key))));

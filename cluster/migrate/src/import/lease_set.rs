@@ -63,13 +63,14 @@ pub(in crate::import) fn read_text(path: &Path) -> Result<String, String> {
     let with_path = |reason| format!("{}: {reason}", path.display());
     let mut bytes = Vec::new();
     let read = File::open(path).and_then(|file| file.take(BYTES_MAX + 1).read_to_end(&mut bytes));
-    if read.map_err(|error| with_path(format!("cannot read the file: {error}")))? as u64 > BYTES_MAX
-    {
+    let len = read.map_err(|error| with_path(format!("cannot read the file: {error}")))?;
+    if len as u64 > BYTES_MAX {
         return Err(with_path(format!(
             "the file exceeds {} GiB; split it and import each part",
             BYTES_MAX >> 30
         )));
     }
+
     spreadsheet_text(&bytes)
         .map(|(text, _)| text)
         .map_err(with_path)
@@ -128,6 +129,7 @@ impl Lease {
                 .unwrap_or(u32::MAX)
                 .min(u32::MAX - 1),
         };
+
         Some(v1::ImportedLease {
             prefix: Some(self.prefix.into()),
             kind: v1::IaKind::from(self.kind).into(),

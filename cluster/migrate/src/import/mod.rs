@@ -106,6 +106,7 @@ fn convert(
             "--frontend accepts one or two names; add more frontends to the network file afterwards",
         ));
     }
+
     let settings = Settings {
         file: arguments.file.clone(),
         frontend: arguments.frontend.clone(),
@@ -119,6 +120,7 @@ fn convert(
         keys,
         mut report,
     } = import(&settings).map_err(invalid)?;
+
     let result = check(arguments, &text, &report).and_then(|()| {
         write_files(
             arguments,
@@ -145,6 +147,7 @@ fn check(arguments: &Arguments, text: &str, report: &Report) -> Result<(), Failu
             BYTES_MAX >> 20
         )));
     }
+
     if let Err(errors) = NetworkConfig::from_text(&arguments.file, text) {
         let reason = match errors.0.iter().find(|error| !error.is_warning) {
             Some(error) if error.field == "network" => {
@@ -158,6 +161,7 @@ fn check(arguments: &Arguments, text: &str, report: &Report) -> Result<(), Failu
             arguments.file.display()
         )));
     }
+
     if arguments.strict && report.affects_clients() {
         return Err(invalid(
             "parameters that affect clients were left out, so nothing was written; correct them or omit --strict".to_owned(),
@@ -185,6 +189,7 @@ fn write_files(
     let mut files = files
         .into_iter()
         .filter_map(|(path, text, mode)| Some((path.as_ref()?, text?, mode)));
+
     if let Some((existing, ..)) = files.clone().find(|(path, ..)| path.exists()) {
         return Err(Failure::other(format!(
             "{} already exists; specify a different file",
@@ -192,6 +197,7 @@ fn write_files(
         )));
     }
     files.try_for_each(|(path, text, mode)| write_new(path, text, mode))?;
+
     report.notes.extend(keys.map(|_| match &key_file {
         Some(path) => {
             format!(
@@ -201,6 +207,7 @@ fn write_files(
         }
         None => "the zones need TSIG keys; pass --keys FILE to convert them".to_owned(),
     }));
+
     if arguments.out.is_none() {
         output::print(network.trim_end())?;
     }

@@ -46,6 +46,7 @@ impl<'t> Part<'t> {
         if is_limit || error.field.split(['[', '.']).next() != table.kind().split('.').next() {
             return None;
         }
+
         Some(match line.split_once(" = ").map(|(key, _)| key) {
             Some(key) if error.field.contains("options") && table.options.contains_key(key) => {
                 Self::Option(key)
@@ -86,6 +87,15 @@ impl<'t> Part<'t> {
     }
 }
 
+/// An error that can be repaired by removing a part of a table.
+struct Fault<'t> {
+    stage: u8,
+    /// The index of the table.
+    at: usize,
+    part: Part<'t>,
+    message: &'t str,
+}
+
 /// Comments out the invalid parts of `tables` and reports them. `file` is the old server's configuration.
 pub(super) fn repair(
     tables: &mut [Table],
@@ -98,6 +108,7 @@ pub(super) fn repair(
         let Err(errors) = NetworkConfig::from_text(file, &texts.concat()) else {
             return;
         };
+
         let lines: Vec<(usize, &str)> = texts
             .iter()
             .enumerate()
@@ -113,13 +124,22 @@ pub(super) fn repair(
                     return None;
                 }
                 let part = Part::of(error, &tables[at], line)?;
-                Some((part.stage(&tables[at]), at, part, &error.message))
+                Some(Fault {
+                    stage: part.stage(&tables[at]),
+                    at,
+                    part,
+                    message: &error.message,
+                })
             });
         let faults: Vec<_> = faults.collect();
-        let Some(first) = faults.iter().map(|(stage, ..)| *stage).min() else {
+
+        let Some(first) = faults.iter().map(|fault| fault.stage).min() else {
             return;
         };
-        for (_, at, part, message) in faults.into_iter().filter(|(stage, ..)| *stage == first) {
+        for Fault {
+            at, part, message, ..
+        } in faults.into_iter().filter(|fault| fault.stage == first)
+        {
             let table = &mut tables[at];
             let mut parameter = format!("{} {}", table.header, table.name())
                 .trim_end()
@@ -129,6 +149,7 @@ pub(super) fn repair(
             table
                 .comments
                 .extend([format!("Left out: {message}")].into_iter().chain(removed));
+
             let verdict = Verdict::Skipped(format!("{message}; commented out in the network file"));
             if table.is_commented_out
                 && let Some(origin) = origins.of(table)
@@ -142,6 +163,7 @@ pub(super) fn repair(
                 });
             }
         }
+
         remove_dependants(tables);
     }
 }
@@ -152,6 +174,7 @@ fn remove_dependants(tables: &mut [Table]) {
         .iter()
         .filter(|table| table.kind() == "pool" && !table.is_commented_out);
     let pools: BTreeSet<String> = pools.map(|pool| pool.name().to_owned()).collect();
+
     let mut is_parent_removed = false;
     for table in tables {
         if table.kind().contains('.') {

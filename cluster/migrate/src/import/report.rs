@@ -110,7 +110,10 @@ impl Report {
             "Not needed in the network file",
             "Converted",
         ];
-        let (mut parts, mut counts) = (<[Vec<String>; 4]>::default(), [0; 4]);
+
+        // The lines and the number of entries under each title.
+        let mut parts = <[Vec<String>; 4]>::default();
+        let mut counts = [0; 4];
         let mut repeats = BTreeMap::new();
         for Entry {
             location,
@@ -125,6 +128,7 @@ impl Report {
                 Verdict::Converted => (3, String::new()),
             };
             counts[part] += 1;
+
             let seen = *repeats
                 .entry(verdict)
                 .and_modify(|seen| *seen += 1)
@@ -135,6 +139,7 @@ impl Report {
                 ));
             }
         }
+
         let mut text = String::new();
         for ((title, mut lines), count) in titles.into_iter().zip(parts).zip(counts) {
             if (1..count).contains(&lines.len()) {
@@ -148,6 +153,7 @@ impl Report {
             }
         }
         text.extend(self.notes.iter().map(|note| format!("note: {note}\n")));
+
         let [skipped, changed, unneeded, converted] = counts;
         format!(
             "{text}{converted} parameters converted, {changed} converted with changes, {} not converted \

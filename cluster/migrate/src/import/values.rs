@@ -16,6 +16,7 @@ pub(crate) fn parse_binary(text: &str) -> Option<Vec<u8>> {
     {
         return Some(quoted.into());
     }
+
     let digits = text
         .strip_prefix("0x")
         .or_else(|| text.strip_prefix("0X"))
@@ -32,7 +33,9 @@ pub(crate) fn colon_hex(bytes: &[u8]) -> String {
 
 /// Splits at commas. A backslash escapes a comma or another backslash.
 fn split(data: &str) -> Vec<String> {
-    let (mut values, mut value, mut chars) = (Vec::new(), String::new(), data.chars().peekable());
+    let mut values = Vec::new();
+    let mut value = String::new();
+    let mut chars = data.chars().peekable();
     while let Some(c) = chars.next() {
         match c {
             ',' => values.push(std::mem::take(&mut value)),
@@ -44,6 +47,7 @@ fn split(data: &str) -> Vec<String> {
             c => value.push(c),
         }
     }
+
     values.push(value);
     values
         .iter()
@@ -70,6 +74,7 @@ pub(super) fn encode(
         }
         _ => {}
     }
+
     let item_type = if is_array { types.last() } else { None };
     let repeated = item_type.into_iter().cycle();
     let encoded = types
@@ -80,6 +85,7 @@ pub(super) fn encode(
             encode_value(kind, value)
                 .ok_or_else(|| format!("`{value}` is not a valid {kind} value"))
         });
+
     Ok((
         encoded.collect::<Result<Vec<_>, _>>()?.concat(),
         !is_array && values.len() > types.len(),
@@ -159,40 +165,26 @@ pub(super) fn prefix(text: &str) -> Option<Prefix> {
 
 /// Encodes Kea's notation for an encrypted resolver (RFC 9463): priority, name, addresses, parameters.
 fn encode_resolver(values: &[String]) -> Result<Vec<u8>, String> {
-    let text = |text: &str| Value::Text(text.to_owned());
-    let integer = |text: &str| {
-        text.parse()
-            .map(Value::Integer)
-            .map_err(|_| format!("`{text}` is not a number"))
-    };
-    let parameter = |pair: &str| {
-        let (key, value) = pair.split_once('=').unwrap_or((pair, ""));
+    let mut fields = Vec::new();
+    for (key, value) in ["priority", "name", "addresses", "parameters"]
+        .into_iter()
+        .zip(values)
+    {
         let value = match key {
-            "alpn" => Value::List(value.split(',').map(text).collect()),
-            "port" => integer(value)?,
-            _ => text(value),
-        };
-        Ok((key.to_owned(), value))
-    };
-    let field = |(key, value): (&str, &String)| {
-        let value = match key {
-            "priority" => integer(value)?,
-            "name" => text(value),
-            "addresses" => Value::List(value.split_whitespace().map(text).collect()),
+            "priority" => integer_value(value)?,
+            "name" => text_value(value),
+            "addresses" => Value::List(value.split_whitespace().map(text_value).collect()),
             _ => Value::Table(
                 value
                     .split_whitespace()
-                    .map(parameter)
+                    .map(resolver_parameter)
                     .collect::<Result<_, String>>()?,
             ),
         };
-        Ok((key.to_owned(), value))
-    };
-    let fields = ["priority", "name", "addresses", "parameters"]
-        .into_iter()
-        .zip(values)
-        .map(field);
-    let value = Value::List(vec![Value::Table(fields.collect::<Result<_, String>>()?)]);
+        fields.push((key.to_owned(), value));
+    }
+
+    let value = Value::List(vec![Value::Table(fields)]);
     let instances = Dictionary::default()
         .encode("encrypted_dns", &value)
         .map_err(|error| error.to_string())?;
@@ -200,6 +192,27 @@ fn encode_resolver(values: &[String]) -> Result<Vec<u8>, String> {
         .into_iter()
         .flat_map(|instance| instance.data)
         .collect())
+}
+
+/// Parses one of an encrypted resolver's parameters, such as `port=853`.
+fn resolver_parameter(pair: &str) -> Result<(String, Value), String> {
+    let (key, value) = pair.split_once('=').unwrap_or((pair, ""));
+    let value = match key {
+        "alpn" => Value::List(value.split(',').map(text_value).collect()),
+        "port" => integer_value(value)?,
+        _ => text_value(value),
+    };
+    Ok((key.to_owned(), value))
+}
+
+fn text_value(text: &str) -> Value {
+    Value::Text(text.to_owned())
+}
+
+fn integer_value(text: &str) -> Result<Value, String> {
+    text.parse()
+        .map(Value::Integer)
+        .map_err(|_| format!("`{text}` is not a number"))
 }
 
 /// The network file's type for these fields. In an array the last field repeats.
@@ -240,7 +253,9 @@ pub(super) const DELEGATED: &str = "delegated prefixes are excluded from the lin
 
 /// Returns the prefixes that remain after removing `delegated` from `prefix`.
 pub(super) fn subtract(prefix: Prefix, delegated: &BTreeSet<Prefix>) -> Vec<Prefix> {
-    let (mut pending, mut parts) = (vec![prefix], Vec::new());
+    // Halve each part that contains a delegated prefix, until it is either that prefix or free of any.
+    let mut pending = vec![prefix];
+    let mut parts = Vec::new();
     while let Some(part) = pending.pop() {
         let inside = delegated
             .range(part..=Prefix::address(part.last_bits()))
@@ -267,7 +282,10 @@ pub(super) fn host_mask(length: u8) -> u128 {
 
 /// The parts of `span` that remain without the prefixes of `length` that overlap `holes`, which are sorted.
 pub(super) fn without(span: Span, length: u8, holes: &[Span]) -> Vec<Span> {
-    let (mut parts, mut next, mask) = (Vec::new(), Some(span.0), host_mask(length));
+    let mask = host_mask(length);
+    let mut parts = Vec::new();
+    // The first address after the holes so far. `None` if they reach the end of the address space.
+    let mut next = Some(span.0);
     for (first, last) in holes
         .iter()
         .map(|(first, last)| (first & !mask, last | mask))
@@ -280,6 +298,7 @@ pub(super) fn without(span: Span, length: u8, holes: &[Span]) -> Vec<Span> {
         }
         next = last.checked_add(1);
     }
+
     if let Some(from) = next
         && from <= span.1
     {

@@ -27,6 +27,7 @@ impl Budget {
         if self.error.is_some() {
             return false;
         }
+
         self.bytes = self.bytes.saturating_add(bytes());
         let reason = if self.classes > CLASSES_MAX {
             format!(

@@ -27,10 +27,8 @@ struct Members {
 impl Members {
     /// `compared` is the `match` expression and the subclass values to compare it with.
     fn new(condition: Option<&String>, compared: Option<(&String, &[Vec<u8>])>) -> Self {
-        let (mut tests, mut duids) = (
-            Vec::from_iter(condition.map(|test| format!("({test})"))),
-            Vec::new(),
-        );
+        let mut tests = Vec::from_iter(condition.map(|test| format!("({test})")));
+        let mut duids = Vec::new();
         match compared {
             Some((value, keys)) if value == CLIENT_ID => {
                 duids.extend(keys.iter().map(|duid| hex(duid)))
@@ -44,6 +42,8 @@ impl Members {
             }
             _ => {}
         }
+
+        // A single test needs no parentheses.
         let test = if let [only] = &tests[..] {
             only[1..only.len() - 1].to_owned()
         } else {
@@ -90,21 +90,17 @@ fn warn_if_uses_known(test: &Statement) {
     }
 }
 
-impl<'s> Conversion<'s> {
-    /// Converts the declared classes. As in dhcpd, the first class that sets a value wins, and subclasses precede
-    /// their class.
-    pub(super) fn classes(&mut self, root: &'s Statement, global: &Scope<'s>) {
-        let mut subclasses: BTreeMap<String, Vec<(Vec<u8>, &Statement)>> = BTreeMap::new();
-        for statement in root
-            .children()
+/// The subclasses at the top level and in its groups, each with its value, by dhcpd's name for their class.
+fn subclasses_by_class(root: &Statement) -> BTreeMap<String, Vec<(Vec<u8>, &Statement)>> {
+    let mut subclasses: BTreeMap<String, Vec<_>> = BTreeMap::new();
+    for outer in root.children() {
+        let statements = if outer.is("group") {
+            outer.children()
+        } else {
+            std::slice::from_ref(outer)
+        };
+        for statement in statements
             .iter()
-            .flat_map(|outer| {
-                if outer.is("group") {
-                    outer.children()
-                } else {
-                    std::slice::from_ref(outer)
-                }
-            })
             .filter(|statement| statement.is("subclass"))
         {
             if let [_, class, value] = &statement.tokens[..] {
@@ -114,6 +110,15 @@ impl<'s> Conversion<'s> {
                     .extend(value.bytes().map(|value| (value, statement)));
             }
         }
+    }
+    subclasses
+}
+
+impl<'s> Conversion<'s> {
+    /// Converts the declared classes. As in dhcpd, the first class that sets a value wins, and subclasses precede
+    /// their class.
+    pub(super) fn classes(&mut self, root: &'s Statement, global: &Scope<'s>) {
+        let mut subclasses = subclasses_by_class(root);
         for class in root
             .children()
             .iter()
@@ -127,14 +132,18 @@ impl<'s> Conversion<'s> {
                 );
                 continue;
             }
+
             let name = self.class_names.allocate(&dhcpd_name);
             if name == dhcpd_name {
                 class.mark_converted()
             } else {
                 class.mark_changed(format!("renamed to {name}"))
             }
+
             let subclasses = subclasses.remove(&dhcpd_name).unwrap_or_default();
-            let (mut condition, mut value, mut is_complete) = (None, None, true);
+            let mut condition = None;
+            let mut value = None;
+            let mut is_complete = true;
             for statement in class
                 .children()
                 .iter()
@@ -150,17 +159,19 @@ impl<'s> Conversion<'s> {
                 } else {
                     expression::value
                 };
-                let text = translate(tokens, &self.definitions).map_or_else(
-                    |reason| {
+                let text = match translate(tokens, &self.definitions) {
+                    Ok(text) => Some(text),
+                    Err(reason) => {
                         statement.refuse(format!("{reason}; as a result, the class has no members"))
-                    },
-                    Some,
-                );
+                    }
+                };
+
                 if !self.budget.spend(statement, || {
                     condition.iter().chain(&text).map(String::len).sum()
                 }) {
                     return;
                 }
+
                 is_complete &= text.is_some();
                 warn_if_uses_known(statement);
                 statement.mark_converted();
@@ -184,14 +195,20 @@ impl<'s> Conversion<'s> {
                     text => value = text,
                 }
             }
+
+            // A class with only some of its criteria would match too many clients, so it gets no members instead.
             let is_complete = is_complete && (value.is_none() || !subclasses.is_empty());
-            let members = |keys: &[Vec<u8>]| match is_complete {
-                true => Members::new(
-                    condition.as_ref(),
-                    value.as_ref().map(|value| (value, keys)),
-                ),
-                false => Members::default(),
+            let members = |keys: &[Vec<u8>]| {
+                if is_complete {
+                    Members::new(
+                        condition.as_ref(),
+                        value.as_ref().map(|value| (value, keys)),
+                    )
+                } else {
+                    Members::default()
+                }
             };
+
             if value.is_some() {
                 for (keys, subclass) in &subclasses {
                     if !self.budget.spend(subclass, || {
@@ -212,6 +229,7 @@ impl<'s> Conversion<'s> {
                     }
                 }
             }
+
             let keys: Vec<Vec<u8>> = subclasses.into_iter().map(|(keys, _)| keys).collect();
             self.class(&name, class, members(&keys), global);
             self.class_by_name.insert(dhcpd_name, name);
@@ -222,11 +240,13 @@ impl<'s> Conversion<'s> {
         if !self.budget.spend_class(block, || parent.size()) {
             return;
         }
+
         if let Some(test) = members.to_test() {
             let mut inner = self.conditions(block, Some(&test), parent);
             inner.reverse();
             self.classes.append(&mut inner);
         }
+
         let mut table = self.class_table(name, block, parent);
         if let Some(test) = members.test {
             table.set("test", test);
@@ -241,6 +261,7 @@ impl<'s> Conversion<'s> {
         let mut table = self.origins.table("[[class]]", block);
         table.comments = block.comments.take();
         table.set("name", name);
+
         self.class_lifetimes
             .extend(scope.write_own_lifetimes(parent, &mut table));
         if let Some(value) = scope.preference {
@@ -258,12 +279,15 @@ impl<'s> Conversion<'s> {
         within: Option<&str>,
         parent: &Scope<'s>,
     ) -> Vec<Table> {
-        let (mut tables, mut preconditions): (_, Option<Vec<String>>) = (Vec::new(), None);
+        let mut tables = Vec::new();
+        // What must be true to reach the next branch of the current `if`. `None` after a branch that was not converted.
+        let mut preconditions: Option<Vec<String>> = None;
         let has_branches = block.children().iter().any(|inner| inner.is("if"));
         let within = match within {
             Some(test) if has_branches => Some(self.abbreviate(vec![test.to_owned()], block)),
             _ => None,
         };
+
         for branch in block.children() {
             let words = branch.words();
             let from = match &words.iter().map(String::as_str).collect::<Vec<_>>()[..] {
@@ -275,6 +299,7 @@ impl<'s> Conversion<'s> {
                 ["elsif", ..] | ["else"] => 1,
                 _ => continue,
             };
+
             if !self.budget.spend_class(branch, || parent.size()) {
                 break;
             }
@@ -282,6 +307,7 @@ impl<'s> Conversion<'s> {
                 [] if branch.is("else") => Ok("member('ALL')".to_owned()),
                 tokens => expression::test(tokens, &self.definitions),
             };
+
             // A test that requires a DHCPv4 option never matches, so it does not affect later branches.
             let is_negated = words
                 .iter()
@@ -293,15 +319,16 @@ impl<'s> Conversion<'s> {
                 branch.mark_unneeded("tests a DHCPv4 option, so it never matches");
                 continue;
             }
+
             let before = preconditions
                 .take()
-                .map(|tests| self.abbreviate(tests, branch));
-            let (Some(mut before), Some(own)) = (
-                before.or_else(|| branch.refuse("an earlier branch was not converted")),
-                own.map_or_else(|reason| branch.refuse(reason), Some),
-            ) else {
+                .map(|tests| self.abbreviate(tests, branch))
+                .or_else(|| branch.refuse("an earlier branch was not converted"));
+            let own = own.map_or_else(|reason| branch.refuse(reason), Some);
+            let (Some(mut before), Some(own)) = (before, own) else {
                 continue;
             };
+
             let test = [&before[..], &[format!("({own})")]]
                 .concat()
                 .join(" and ")
@@ -315,10 +342,12 @@ impl<'s> Conversion<'s> {
             if within.is_none() {
                 warn_if_uses_known(branch);
             }
+
             let mut table = self.class_table(&name, branch, parent);
             table.set("test", test.as_str());
             tables.push(table);
             tables.extend(self.conditions(branch, Some(&test), parent));
+
             before.push(format!("not ({own})"));
             preconditions = Some(before);
         }
@@ -331,6 +360,7 @@ impl<'s> Conversion<'s> {
         if test.len() <= PRECONDITION_LEN_MAX {
             return tests;
         }
+
         self.budget.spend_class(statement, || test.len());
         let name = self
             .class_names
@@ -341,7 +371,8 @@ impl<'s> Conversion<'s> {
 
     /// Returns a pool's `classes`, or `None` if no client is permitted or the permit list cannot be converted.
     pub(super) fn guard(&mut self, pool: &Statement) -> Option<Vec<String>> {
-        let (mut allowed, mut denied) = (Vec::new(), Vec::new());
+        let mut allowed = Vec::new();
+        let mut denied = Vec::new();
         for statement in pool
             .children()
             .iter()
@@ -362,17 +393,20 @@ impl<'s> Conversion<'s> {
                 }
                 _ => None,
             };
+
             let test = test.or_else(|| {
                 statement.refuse("refers to an undeclared class or an unsupported client type")
             });
             statement.mark_converted();
             if statement.is("allow") {
-                &mut allowed
+                allowed.push(test?);
             } else {
-                &mut denied
+                denied.push(test?);
             }
-            .push(test?);
         }
+
+        // If the list only allows classes, the pool can name them. Otherwise it needs a class of
+        // its own.
         let name = |test: &String| {
             Some(
                 test.strip_prefix("member('")?
@@ -386,6 +420,7 @@ impl<'s> Conversion<'s> {
         {
             return Some(names);
         }
+
         let lists = [("", allowed), ("not ", denied)]
             .into_iter()
             .filter(|(_, tests)| !tests.is_empty());
@@ -393,6 +428,7 @@ impl<'s> Conversion<'s> {
             .map(|(not, tests)| format!("{not}({})", tests.join(" or ")))
             .collect::<Vec<_>>()
             .join(" and ");
+
         let name = self.guards.entry(test).or_insert_with_key(|test| {
             let words = test.replace("member", "");
             self.class_names.allocate(

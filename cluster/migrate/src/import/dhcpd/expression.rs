@@ -124,7 +124,8 @@ impl Parser<'_> {
     }
 
     fn test(&mut self) -> Result<String, String> {
-        let (mut text, mut operator) = (self.comparison()?, None);
+        let mut text = self.comparison()?;
+        let mut operator = None;
         while let Some(next) = ["and", "or"].into_iter().find(|word| self.eat(word)) {
             if operator
                 .replace(next)
@@ -136,6 +137,7 @@ impl Parser<'_> {
                         .to_owned(),
                 );
             }
+
             text += &format!(" {next} {}", self.comparison()?);
             if text.len() > TEST_LEN_MAX {
                 return Err(TOO_LARGE.to_owned());
@@ -161,6 +163,7 @@ impl Parser<'_> {
                 hex(&number[4 - len as usize..])
             ));
         }
+
         // A parenthesis can open either a test or the left operand of a comparison.
         let checkpoint = (self.rest, self.depth);
         if self.eat("(") {
@@ -186,6 +189,7 @@ impl Parser<'_> {
         if !self.eat("~") {
             return Ok(format!("{left} {} {}", self.equality()?, self.value()?));
         }
+
         let flags = if self.eat("~") {
             "(?si)"
         } else {
@@ -199,6 +203,7 @@ impl Parser<'_> {
                 None
             }
         })?;
+
         // dhcpd stops matching at the first NUL byte.
         Ok(format!("match('{flags}[^\\x00]*(?:{pattern}).*', {left})"))
     }
@@ -223,6 +228,7 @@ impl Parser<'_> {
             }
             values.push(self.nested(Self::value)?);
         }
+
         Ok(values
             .into_iter()
             .rev()
@@ -234,6 +240,7 @@ impl Parser<'_> {
         if self.eat("option") {
             return Ok(format!("{}.hex", self.option()?));
         }
+
         let functions = [
             "(",
             "substring",
@@ -250,6 +257,7 @@ impl Parser<'_> {
         if function != "(" {
             self.expect("(")?;
         }
+
         let text = match function {
             "concat" => self.list(|first, rest| format!("concat({first}, {rest})"))?,
             "pick-first-value" => {
@@ -282,6 +290,7 @@ impl Parser<'_> {
                 }
             }
         };
+
         self.expect(")").map(|()| text)
     }
 }

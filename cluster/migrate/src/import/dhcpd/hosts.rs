@@ -41,6 +41,7 @@ impl<'s> Conversion<'s> {
             ));
         }
         block.mark_converted();
+
         let fixed = |key| {
             let all = statements(key)
                 .inspect(|statement| statement.mark_converted())
@@ -48,7 +49,9 @@ impl<'s> Conversion<'s> {
             all.flat_map(|all| all.split(',').map(str::to_owned).collect::<Vec<_>>())
                 .collect::<Vec<_>>()
         };
-        let (addresses, prefixes) = (fixed("fixed-address6"), fixed("fixed-prefix6"));
+        let addresses = fixed("fixed-address6");
+        let prefixes = fixed("fixed-prefix6");
+
         let mut table = self.origins.table("[[host]]", block);
         table.set("name", self.host_names.allocate(&block.joined(1)));
         if addresses.is_empty() && !prefixes.is_empty() {
@@ -66,6 +69,7 @@ impl<'s> Conversion<'s> {
                  declared",
             );
         }
+
         let subnet = self.subnet_of(addresses.first(), prefixes.first(), parent);
         let inherited_size = || {
             let subnet = subnet.and_then(|subnet| self.subnets.get(&subnet));
@@ -81,6 +85,7 @@ impl<'s> Conversion<'s> {
         if !self.budget.spend(block, inherited_size) {
             return;
         }
+
         let hostname = self.updates.hostname(block, &parent.naming);
         let has_fixed = !addresses.is_empty() || !prefixes.is_empty();
         // A pool lease already carries the subnet's options.
@@ -89,6 +94,7 @@ impl<'s> Conversion<'s> {
             _ => None,
         };
         table.set("classes", Vec::from_iter(class));
+
         let subnet = subnet.and_then(|subnet| self.subnets.get(&subnet));
         let parent = &subnet.map_or_else(
             || parent.clone(),
@@ -103,8 +109,9 @@ impl<'s> Conversion<'s> {
             .map_or(&self.link_lifetimes, |link| &link.lifetimes)
             .iter();
         let has_all_fixed = !addresses.is_empty() && !prefixes.is_empty();
+
         table.set(key, value.as_str());
-        // dhcpd gives such a reservation to any client that matches.
+        // dhcpd gives a reservation for a relay's option to any client that matches.
         if identifier
             .words()
             .get(1)
@@ -119,6 +126,7 @@ impl<'s> Conversion<'s> {
         if let Some(name) = hostname {
             table.set("hostname", name);
         }
+
         let mut scope = parent.without_lifetimes().child(block, &self.definitions);
         let has_own = scope.valid.or(scope.preferred).is_some() || parent.lifetimes() != inherited;
         // Without explicit lifetimes, the host would use those of its link's first pool.
@@ -133,6 +141,7 @@ impl<'s> Conversion<'s> {
                 );
             }
         }
+
         let own = scope.write_own_lifetimes(parent, &mut table);
         if own.is_some_and(|own| {
             has_own && !has_all_fixed && pool_lifetimes.any(|lifetimes| *lifetimes != own)
@@ -142,6 +151,7 @@ impl<'s> Conversion<'s> {
                  sets them",
             );
         }
+
         scope.write_options(&self.definitions, &mut table);
         table.comments = block.take_comments();
 
@@ -168,6 +178,7 @@ impl<'s> Conversion<'s> {
             "classes",
             "options",
         ];
+
         let at = *self
             .machines
             .entry(settings.map(|key| table.cell(key)).join("\n"))
@@ -175,6 +186,7 @@ impl<'s> Conversion<'s> {
         let Some(machine) = self.tables.get_mut(at) else {
             return self.tables.push(table);
         };
+
         let mut addresses = match machine.remove("link_layer") {
             Some(toml::Value::Array(addresses)) => addresses,
             only => Vec::from_iter(only),
@@ -185,6 +197,7 @@ impl<'s> Conversion<'s> {
             addresses.push(address);
         }
         machine.set("link_layer", addresses);
+
         machine.comments.extend(table.comments);
         block.mark_changed(format!(
             "merged into host {}, which has the same addresses",
@@ -210,12 +223,14 @@ impl<'s> Conversion<'s> {
                 .map(|(subnet, _)| *subnet)
                 .filter(|subnet| subnet.contains(address))
         });
+
         let delegating = prefix
             .and_then(|text| values::prefix(text))
             .and_then(|prefix| {
                 let (_, (last, subnet)) = self.delegated.range(..=prefix.bits()).next_back()?;
                 (prefix.bits() <= *last).then_some(*subnet)
             });
+
         let only = if self.subnets.len() == 1 {
             self.subnets.keys().next().copied()
         } else {
@@ -262,6 +277,7 @@ impl<'s> Conversion<'s> {
             [_, "v6relopt", level, name, _, ..] => (name, 4, level != "0"),
             _ => return Err("unsupported syntax".to_owned()),
         };
+
         let option = self.definitions.by_name(name)?;
         let data = option.encode(&statement.tokens[from..])?;
         if from_relay {
@@ -274,6 +290,7 @@ impl<'s> Conversion<'s> {
                 "matched against options added by relays, whereas dhcpd checks only the client's message",
             );
         }
+
         Ok(match (option.enterprise, option.code, data.split_first_chunk::<4>()) {
             (None, 1, _) => ("duid", colon_hex(&data)),
             (None, 18, _) => ("interface_id", format_bytes(&data)),

@@ -28,6 +28,7 @@ impl Range {
             Some((ends, bits)) => (ends, Some(bits.trim().parse::<u8>().ok()?)),
             None => (&text[..], None),
         };
+
         let end = |end: &str| {
             Prefix::containing(
                 end.parse::<Ipv6Addr>().ok()?.to_bits(),
@@ -36,6 +37,7 @@ impl Range {
             .ok()
         };
         let ends: Vec<Prefix> = ends.split_whitespace().map(end).collect::<Option<_>>()?;
+
         let (first, last, length) = match (&ends[..], length, statement.is("range6")) {
             ([first, last], None, true) => (first, last, 128),
             ([only], Some(_), true) => (only, only, 128),
@@ -73,25 +75,35 @@ pub(super) struct Layout {
     parts: BTreeMap<*const Statement, Vec<Span>>,
 }
 
-/// The subnet around a statement, and whether its link has others.
-type Place = (Option<Prefix>, bool);
+/// Where a statement is declared.
+#[derive(Clone, Copy, Default)]
+struct Place {
+    /// The enclosing subnet.
+    subnet: Option<Prefix>,
+    /// Whether the link has several subnets.
+    is_shared: bool,
+}
 
 impl Layout {
     pub(super) fn new(root: &Statement, budget: &mut Budget) -> Self {
-        let (mut layout, mut ranges) = (Self::default(), Vec::new());
-        layout.collect(root, (None, false), &mut ranges);
+        let mut layout = Self::default();
+        let mut ranges = Vec::new();
+        layout.collect(root, Place::default(), &mut ranges);
+
         for (statement, place) in ranges {
             let Some(range) = Range::parse(statement) else {
                 continue;
             };
             let holes = layout.holes(range.span, place);
             let parts = values::without(range.span, range.length, &holes);
+
             let mut blocks = parts.iter().copied().flat_map(prefixes);
             let is_affordable = budget.spend(statement, || {
                 holes.len() * ITEM_BYTES + parts.len() * TABLE_BYTES
             }) && blocks.all(|block| {
                 !layout.delegated.insert(block) || budget.spend(statement, || TABLE_BYTES)
             });
+
             if !is_affordable {
                 break;
             } else if parts.is_empty() {
@@ -116,10 +128,10 @@ impl Layout {
         if statement.is("shared-network") {
             let mut subnets = Vec::new();
             statement.find_all("subnet6", &mut subnets);
-            place.1 = subnets.len() > 1;
+            place.is_shared = subnets.len() > 1;
         } else if statement.is("subnet6") {
-            place.0 = values::prefix(&statement.joined(1));
-            self.subnets.extend(place.0);
+            place.subnet = values::prefix(&statement.joined(1));
+            self.subnets.extend(place.subnet);
         } else if statement.is("range6") {
             self.addresses
                 .extend(Range::parse(statement).map(|range| range.span));
@@ -130,35 +142,38 @@ impl Layout {
                     .flat_map(str::parse::<Ipv6Addr>)
                     .map(|ip| (ip.to_bits(), ip.to_bits())),
             );
-        } else if statement.is("prefix6") && (place.0.is_some() || place.1) {
+        } else if statement.is("prefix6") && (place.subnet.is_some() || place.is_shared) {
             ranges.push((statement, place));
         }
+
         for inner in statement.children().iter() {
             self.collect(inner, place, ranges);
         }
     }
 
     /// What must stay on-link in a `prefix6` range, sorted.
-    fn holes(&self, (first, last): Span, (own, is_shared): Place) -> Vec<Span> {
+    fn holes(&self, (first, last): Span, place: Place) -> Vec<Span> {
         let before = self.addresses.range(..(first, 0)).next_back();
         let mut holes: Vec<Span> = before
             .into_iter()
             .chain(self.addresses.range((first, 0)..=(last, u128::MAX)))
             .copied()
             .collect();
+
         let subnets = self
             .subnets
             .range(..=Prefix::address(last))
             .rev()
             .take_while(|subnet| subnet.bits() >= first);
         for subnet in subnets.filter(|subnet| subnet.last_bits() <= last) {
-            if Some(*subnet) != own {
+            if Some(*subnet) != place.subnet {
                 holes.push((subnet.bits(), subnet.last_bits()));
-            } else if !is_shared || subnet.len_bits() >= 64 {
+            } else if !place.is_shared || subnet.len_bits() >= 64 {
                 // Routers usually have an address at the start. A wide subnet in a shared network only declares the range.
                 holes.push((subnet.bits(), subnet.bits()));
             }
         }
+
         holes.sort_unstable();
         holes
     }
@@ -182,15 +197,18 @@ impl Layout {
             statement.mark_changed(values::LINK_LOCAL);
             return Vec::new();
         }
+
         let inside = (
             Excluded(subnet),
             Included(Prefix::address(subnet.last_bits())),
         );
-        let (nested, delegated) = (self.subnets.range(inside), self.delegated.range(inside));
+        let nested = self.subnets.range(inside);
+        let delegated = self.delegated.range(inside);
         let others = nested.clone().chain(delegated.clone()).copied();
         if !budget.spend(statement, || others.clone().count() * TABLE_BYTES) {
             return Vec::new();
         }
+
         let is_delegated = self
             .delegated
             .range(..=subnet)
@@ -202,6 +220,7 @@ impl Layout {
         if nested.count() > 0 {
             statement.mark_changed("the subnets inside this one are excluded from its prefix");
         }
+
         let parts = if is_delegated {
             Vec::new()
         } else {

@@ -25,7 +25,9 @@ pub(in crate::import) fn matches_first_line(line: &str) -> bool {
 
 pub(in crate::import) fn read(file: &Path, text: &str, set: &mut LeaseSet) -> Result<(), String> {
     set.start_source(file.display().to_string());
-    let (mut reader, mut is_big_endian) = (Parser::new(file, text), cfg!(target_endian = "big"));
+    let mut reader = Parser::new(file, text);
+    let mut is_big_endian = cfg!(target_endian = "big");
+
     loop {
         let statement = match reader.statement(0) {
             Ok(Some(statement)) => statement,
@@ -38,6 +40,7 @@ pub(in crate::import) fn read(file: &Path, text: &str, set: &mut LeaseSet) -> Re
                 return Ok(());
             }
         };
+
         match statement.words().first().map_or("", String::as_str) {
             "authoring-byte-order" => is_big_endian = statement.joined(1) == "big-endian",
             "server-duid" => set.server_duid = statement.tokens.get(1).and_then(Token::bytes),
@@ -52,26 +55,30 @@ pub(in crate::import) fn read(file: &Path, text: &str, set: &mut LeaseSet) -> Re
                 Err("hosts created through OMAPI are not imported; add this one with `leasehold hosts add`"
                     .to_owned()),
             ),
-            "ia-na" | "ia-ta" | "ia-pd" => {
-                for entry in
-                    statement.children().iter().filter(|inner| inner.is("iaaddr") || inner.is("iaprefix"))
-                {
-                    let invalid = || {
-                        "the lease has a missing or invalid client, address, state, lifetime or expiry \
-                             time"
-                            .to_owned()
-                    };
-                    let lease = lease(&statement, entry, is_big_endian).ok_or_else(invalid);
-                    // An IA keeps an ended lease for an hour, during which another IA may get the address.
-                    if !lease
-                        .as_ref()
-                        .is_ok_and(|lease| lease.state == State::Ended && set.is_leased_to_other(lease))
-                    {
-                        set.add(entry.line, lease);
-                    }
-                }
-            }
+            "ia-na" | "ia-ta" | "ia-pd" => add_leases(&statement, is_big_endian, set),
             _ => {}
+        }
+    }
+}
+
+/// Adds the addresses and prefixes of one IA.
+fn add_leases(ia: &Statement, is_big_endian: bool, set: &mut LeaseSet) {
+    for entry in ia
+        .children()
+        .iter()
+        .filter(|inner| inner.is("iaaddr") || inner.is("iaprefix"))
+    {
+        let lease = lease(ia, entry, is_big_endian).ok_or_else(|| {
+            "the lease has a missing or invalid client, address, state, lifetime or expiry time"
+                .to_owned()
+        });
+
+        // An IA keeps an ended lease for an hour, during which another IA may get the address.
+        let is_outdated = lease
+            .as_ref()
+            .is_ok_and(|lease| lease.state == State::Ended && set.is_leased_to_other(lease));
+        if !is_outdated {
+            set.add(entry.line, lease);
         }
     }
 }
@@ -86,19 +93,14 @@ fn lease(ia: &Statement, entry: &Statement, is_big_endian: bool) -> Option<Lease
             .or_else(|_| text.parse().map(i32::cast_unsigned))
             .ok()
     };
-    let (prefix, kind) = match entry.is("iaaddr") {
-        true => (
-            Prefix::address(
-                entry
-                    .joined(1)
-                    .parse::<std::net::Ipv6Addr>()
-                    .ok()?
-                    .to_bits(),
-            ),
-            IaKind::Na,
-        ),
-        false => (entry.joined(1).parse().ok()?, IaKind::Pd),
+
+    let (prefix, kind) = if entry.is("iaaddr") {
+        let address = entry.joined(1).parse::<std::net::Ipv6Addr>().ok()?;
+        (Prefix::address(address.to_bits()), IaKind::Na)
+    } else {
+        (entry.joined(1).parse().ok()?, IaKind::Pd)
     };
+
     let ends_unix = match field("ends")?
         .tokens
         .iter()
@@ -114,12 +116,14 @@ fn lease(ia: &Statement, entry: &Statement, is_big_endian: bool) -> Option<Lease
             .as_second(),
         _ => return None,
     };
+
     let state = match field("binding")?.joined(2).as_str() {
         "active" if ia.is("ia-ta") => State::NotLeased,
         "active" => State::Active,
         "abandoned" => State::Declined,
         _ => State::Ended,
     };
+
     Some(Lease {
         prefix,
         kind,

@@ -21,6 +21,7 @@ fn subnets_in(block: &Statement) -> Vec<(&Statement, Prefix)> {
             .or_else(|| block.refuse("missing or invalid IPv6 prefix"));
         return prefix.map(|prefix| (block, prefix)).into_iter().collect();
     }
+
     block
         .children()
         .iter()
@@ -54,6 +55,7 @@ impl<'s> Conversion<'s> {
                 .zip(link)
                 .map(|(prefix, link)| (prefix, (scope.clone(), link.to_owned()))),
         );
+
         // dhcpd tries a link's pools in order, then the ranges outside any pool.
         let (ranges, others): (Vec<_>, Vec<_>) = block
             .children()
@@ -90,6 +92,7 @@ impl<'s> Conversion<'s> {
                     else {
                         continue;
                     };
+
                     inner.mark_converted();
                     let scope = scope.child(inner, &self.definitions);
                     for range in inner
@@ -107,6 +110,7 @@ impl<'s> Conversion<'s> {
                 _ => {}
             }
         }
+
         if let Some(link) = link {
             for range in ranges {
                 self.pool(range, scope, link, &[]);
@@ -122,10 +126,12 @@ impl<'s> Conversion<'s> {
             }
             return;
         };
+
         self.budget.spend(block, || TABLE_BYTES * subnets.len());
         block.mark_converted();
         let name = self.link_names.allocate(&block.joined(1).replace("::", ""));
         let mut scope = parent.child(block, &self.definitions);
+
         // A shared network's only subnet is merged into the link.
         let is_merged = subnets.len() == 1
             && block
@@ -136,6 +142,7 @@ impl<'s> Conversion<'s> {
             first.mark_converted();
             scope = scope.child(first, &self.definitions);
         }
+
         let mut table = self.origins.table("[[link]]", block);
         table.comments = std::iter::once(block)
             .chain(subnets.iter().map(|(subnet, _)| *subnet))
@@ -150,6 +157,7 @@ impl<'s> Conversion<'s> {
             table.set("rapid_commit", true);
         }
         scope.write_options(&self.definitions, &mut table);
+
         let table_index = self.tables.len();
         self.tables.push(table);
         self.tables.extend(self.updates.link_table(
@@ -158,12 +166,14 @@ impl<'s> Conversion<'s> {
             &scope.naming,
             &self.definitions,
         ));
+
         // Fixed leases use these lifetimes if the link has no pool of their kind.
         if !scope.has_same_times(&self.global) {
             let mut table = Table::new("[link.lifetimes]");
             scope.write_times(["preferred", "valid"], &mut table);
             self.tables.push(table);
         }
+
         self.links.insert(
             name.clone(),
             Link {
@@ -171,11 +181,13 @@ impl<'s> Conversion<'s> {
                 lifetimes: [scope.lifetimes()].into(),
             },
         );
+
         for block in std::iter::once(block).chain(is_merged.then_some(first)) {
             let conditions = self.conditions(block, Some(&format!("link('{name}')")), &scope);
             self.condition_classes.extend(conditions);
             self.declarations(block, &scope, Some(&name), is_merged.then_some(first));
         }
+
         self.tables[table_index]
             .comments
             .extend(block.take_comments());
@@ -197,6 +209,7 @@ impl<'s> Conversion<'s> {
                 "expected range6 FIRST LAST, range6 PREFIX, or prefix6 FIRST LAST /LENGTH, in ascending order",
             );
         };
+
         statement.mark_converted();
         let key = if statement.is("range6") {
             "addresses"
@@ -209,11 +222,13 @@ impl<'s> Conversion<'s> {
             }) {
                 return;
             }
+
             let name = self.pool_names.allocate(&format!("{link}-{key}"));
             let mut table = self.origins.table("[[pool]]", statement);
             table.comments = statement.take_comments();
             table.set("name", name.as_str());
             table.set("link", link);
+
             let is_written_as_prefix = statement.is("range6") && statement.joined(1).contains('/');
             let whole = if is_written_as_prefix {
                 layout::prefixes(span).next()
@@ -228,17 +243,20 @@ impl<'s> Conversion<'s> {
                 )
             };
             table.set(key, whole.map_or_else(ends, cidr));
+
             if statement.is("prefix6") {
                 table.set("delegated_length", range.length);
                 self.delegated
                     .extend(scope.subnet.map(|subnet| (first, (last, subnet))));
             }
+
             if let Some(link) = self.links.get_mut(link) {
                 if !scope.has_same_times(&link.scope) {
                     scope.write_times(["preferred_lifetime", "valid_lifetime"], &mut table);
                 }
                 link.lifetimes.insert(scope.lifetimes());
             }
+
             scope.write_cache(&mut table);
             table.set("classes", classes.to_vec());
             scope.clone().write_options(&self.definitions, &mut table);

@@ -33,12 +33,16 @@ use syntax::{Statement, Token};
 
 pub(super) fn import(settings: &Settings) -> Result<Imported, String> {
     let root = syntax::read(&settings.file)?;
-    let (mut head, mut report) = (Vec::new(), Report::default());
+    let mut head = Vec::new();
+    let mut report = Report::default();
+
     let definitions = Definitions::read(&root, &mut head);
     let mut global = Scope::default().child(&root, &definitions);
-    let (mut lifetimes, mut options) = (Table::new("[lifetimes]"), Table::new("[options]"));
+    let mut lifetimes = Table::new("[lifetimes]");
+    let mut options = Table::new("[options]");
     global.write_times(["preferred", "valid"], &mut lifetimes);
     global.write_options(&definitions, &mut options);
+
     let mut conversion = Conversion {
         definitions,
         global: global.clone(),
@@ -49,10 +53,13 @@ pub(super) fn import(settings: &Settings) -> Result<Imported, String> {
     let names = conversion
         .updates
         .table("[names]", &global.naming, &conversion.definitions);
+
     conversion.layout = Layout::new(&root, &mut conversion.budget);
     conversion.classes(&root, &global);
     conversion.condition_classes = conversion.conditions(&root, None, &global);
     conversion.declarations(&root, &global, None, None);
+
+    // Hosts come last, because they inherit from subnets that may be declared after them.
     conversion.link_lifetimes = conversion
         .links
         .values()
@@ -65,6 +72,7 @@ pub(super) fn import(settings: &Settings) -> Result<Imported, String> {
     if let Some(error) = conversion.budget.error {
         return Err(error);
     }
+
     let Conversion {
         classes,
         condition_classes,
@@ -80,6 +88,7 @@ pub(super) fn import(settings: &Settings) -> Result<Imported, String> {
         origins,
         ..
     } = conversion;
+
     if !class_lifetimes.is_empty() {
         let all = [
             class_lifetimes,
@@ -91,6 +100,8 @@ pub(super) fn import(settings: &Settings) -> Result<Imported, String> {
             [0, 1].map(|at| all.iter().map(|both| both[at]).collect::<Vec<_>>());
         write_bounds(&preferred, &valid, &mut lifetimes);
     }
+
+    // The order of the classes matters, because the first one that sets a value wins.
     head.extend(
         [lifetimes, names, options]
             .into_iter()
@@ -106,6 +117,7 @@ pub(super) fn import(settings: &Settings) -> Result<Imported, String> {
             .into_iter()
             .map(|(test, name)| classes::test_class(&name, test)),
     );
+
     let configured_duid = root
         .children()
         .iter()
@@ -123,6 +135,7 @@ pub(super) fn import(settings: &Settings) -> Result<Imported, String> {
             "/var/lib/dhcp/dhcpd6.leases",
         ));
     }
+
     report.notes.push(
         "in each frontend's node file, set `link = \"*\"` for the interfaces, to select links by address as dhcpd does".to_owned(),
     );
@@ -133,6 +146,7 @@ pub(super) fn import(settings: &Settings) -> Result<Imported, String> {
                 .to_owned(),
         );
     }
+
     head.append(&mut tables);
     if head
         .iter()
@@ -143,6 +157,7 @@ pub(super) fn import(settings: &Settings) -> Result<Imported, String> {
         head.insert(0, Table::new("[server]"));
         head[0].set("merge_vendor_options", true);
     }
+
     head.push(finish::relationship(
         "dhcpd",
         settings,
@@ -150,6 +165,7 @@ pub(super) fn import(settings: &Settings) -> Result<Imported, String> {
         global.preference,
         duid.as_deref(),
     ));
+
     let rest = Some(comment(&root.take_comments())).filter(|rest| !rest.is_empty());
     let rest = rest
         .map(|rest| format!("# Other comments from the dhcpd configuration:\n#\n{rest}"))
@@ -161,6 +177,7 @@ pub(super) fn import(settings: &Settings) -> Result<Imported, String> {
         &origins,
         &mut report,
     );
+
     verdicts::collect(&root, updates.style.is_some(), &mut report.entries);
     Ok(Imported {
         text,
@@ -172,10 +189,12 @@ pub(super) fn import(settings: &Settings) -> Result<Imported, String> {
 
 /// Leasequery is a setting of the node files, so it is converted to a comment with the lines for them.
 fn leasequery(root: &Statement) -> String {
-    let (mut statements, mut text) = (Vec::new(), String::new());
+    let mut statements = Vec::new();
     for keyword in ["allow", "deny", "ignore", "leasequery"] {
         root.find_all(keyword, &mut statements);
     }
+
+    let mut text = String::new();
     for statement in statements {
         match statement.words().join(" ").as_str() {
             "allow leasequery" | "leasequery on" | "leasequery true" => {
@@ -194,10 +213,8 @@ fn leasequery(root: &Statement) -> String {
 
 /// Returns the DUID (RFC 9915 §11) if the statement specifies all of it.
 fn server_duid(statement: &Statement) -> Option<Vec<u8>> {
-    let (words, last) = (
-        statement.words(),
-        statement.tokens.last().and_then(Token::bytes),
-    );
+    let words = statement.words();
+    let last = statement.tokens.last().and_then(Token::bytes);
     let number = |word: &str| word.parse().ok().map(u32::to_be_bytes);
     let head = match words.iter().map(String::as_str).collect::<Vec<_>>()[1..] {
         ["llt", "ethernet", time, _] => number(time).map(|time| [[0, 1, 0, 1], time].concat()),
@@ -211,6 +228,7 @@ fn server_duid(statement: &Statement) -> Option<Vec<u8>> {
             .map(|kind| kind.to_be_bytes().into()),
         _ => None,
     };
+
     statement.mark_converted();
     let duid = head.zip(last).map(|(head, rest)| [head, rest].concat());
     duid.or_else(|| {

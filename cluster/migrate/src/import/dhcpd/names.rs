@@ -43,6 +43,7 @@ impl<'s> Naming<'s> {
             .iter()
             .filter(|statement| statement.size() <= SIZE_MAX)
         {
+            // In these statements, the parameter's name is the second word.
             let is_second = ["option", "allow", "deny", "ignore"]
                 .iter()
                 .any(|word| statement.is(word));
@@ -50,6 +51,7 @@ impl<'s> Naming<'s> {
                 .tokens
                 .get(usize::from(is_second))
                 .map_or("", Token::word);
+
             if let Some(at) = PARAMETERS
                 .iter()
                 .position(|known| known.eq_ignore_ascii_case(key))
@@ -59,6 +61,7 @@ impl<'s> Naming<'s> {
                     .inspect(|earlier| earlier.mark_unneeded("overridden below"));
             }
         }
+
         Self(std::array::from_fn(|at| own[at].or(self.0[at])))
     }
 
@@ -136,13 +139,13 @@ impl<'s> Updates<'s> {
 
     /// Zones and keys are global, wherever they are declared.
     pub(super) fn zones_and_keys(&mut self, root: &Statement) -> (Vec<Table>, Keys) {
-        let (mut tables, mut used, mut keys) = (BTreeMap::new(), BTreeSet::new(), Keys::default());
         let [zones, declared_keys] = ["zone", "key"].map(|keyword| {
             let mut found = Vec::new();
             root.find_all(keyword, &mut found);
             found.retain(|statement| statement.block.is_some() && self.style.is_some());
             found
         });
+
         let field = |block: &Statement, key| {
             let statement = block
                 .children()
@@ -151,10 +154,14 @@ impl<'s> Updates<'s> {
             statement.mark_converted();
             Some(statement.joined(1))
         };
+
         let [forward, reverse] =
             ["do-forward-updates", "do-reverse-updates"].map(|key| self.global.flag(key));
+        let mut tables = BTreeMap::new();
+        let mut used = BTreeSet::new();
         for zone in zones {
-            let (name, key) = (dns::normalise(&zone.joined(1)), field(zone, "key"));
+            let name = dns::normalise(&zone.joined(1));
+            let key = field(zone, "key");
             let lists =
                 ["primary", "primary6", "secondary", "secondary6"].map(|key| field(zone, key));
             let servers = lists
@@ -163,13 +170,13 @@ impl<'s> Updates<'s> {
                 .flat_map(|list| list.split(','))
                 .map(dns::normalise)
                 .collect();
-            if Some(false)
-                == if is_within(&name, "ip6.arpa") {
-                    reverse
-                } else {
-                    forward
-                }
-            {
+
+            let is_enabled = if is_within(&name, "ip6.arpa") {
+                reverse
+            } else {
+                forward
+            };
+            if is_enabled == Some(false) {
                 zone.mark_unneeded("updates in this direction are disabled");
             } else if let Some(mut table) = dns::zone(zone, &name, servers, key.as_deref()) {
                 table.comments = zone.take_comments();
@@ -178,12 +185,15 @@ impl<'s> Updates<'s> {
             }
             self.zones.insert(name);
         }
+
+        let mut keys = Keys::default();
         for key in declared_keys {
             let [algorithm, secret] =
                 ["algorithm", "secret"].map(|name| field(key, name).unwrap_or_default());
-            match used.contains(&dns::normalise(&key.joined(1))) {
-                true => keys.add(key, &key.joined(1), &algorithm, &secret),
-                false => key.mark_unneeded(dns::UNUSED_KEY),
+            if used.contains(&dns::normalise(&key.joined(1))) {
+                keys.add(key, &key.joined(1), &algorithm, &secret);
+            } else {
+                key.mark_unneeded(dns::UNUSED_KEY);
             }
         }
         (tables.into_values().collect(), keys)
@@ -204,16 +214,20 @@ impl<'s> Updates<'s> {
         naming: &Naming<'s>,
         definitions: &Definitions,
     ) -> Table {
-        let (mut table, domain) = (Table::new(header), self.domain(naming));
+        let mut table = Table::new(header);
+
+        // These are read before any early return, because reading a parameter marks it as converted.
+        let domain = self.domain(naming);
         let is_on = naming.flag("ddns-updates") != Some(false);
-        let [by_client, for_hosts] =
-            ["client-updates", "update-static-leases"].map(|key| naming.flag(key));
+        let by_client = naming.flag("client-updates");
+        let for_hosts = naming.flag("update-static-leases");
         let conflicts = [
             "update-conflict-detection",
             "ddns-guard-id-must-match",
             "ddns-dual-stack-mixed-mode",
         ]
         .map(|key| self.global.flag(key));
+
         let Some((domain, statement)) = domain else {
             return table;
         };
@@ -224,6 +238,7 @@ impl<'s> Updates<'s> {
         let Some(style) = self.style else {
             return table;
         };
+
         let domain = dns::normalise(&domain);
         if !std::iter::successors(Some(&*domain), |name| Some(name.split_once('.')?.1))
             .any(|name| self.zones.contains(name))
@@ -232,6 +247,7 @@ impl<'s> Updates<'s> {
                 "the domain's DNS server is not looked up; add a [[zone]] to update it",
             );
         }
+
         table.set(
             "update",
             if by_client == Some(false) {
@@ -245,6 +261,7 @@ impl<'s> Updates<'s> {
                 "reserved addresses get DNS records too, as with `update-static-leases`",
             );
         }
+
         if let Some(name) = naming
             .get("ddns-hostname")
             .filter(|name| !is_declared_name(name))
@@ -254,6 +271,7 @@ impl<'s> Updates<'s> {
             table.set("rule", rule);
             table.set("unasked", true);
         }
+
         if let Some(ttl) = naming.get("ddns-ttl") {
             match number(ttl.joined(1).trim_start_matches('='))
                 .and_then(|secs| u32::try_from(secs).ok())
@@ -268,6 +286,7 @@ impl<'s> Updates<'s> {
                 }
             }
         }
+
         match conflicts {
             [Some(false), ..] => table.set("conflict_resolution", "no-check-with-dhcid"),
             [_, Some(false), _] => table.set("conflict_resolution", "check-exists-with-dhcid"),
@@ -303,6 +322,7 @@ impl<'s> Updates<'s> {
                 "the DNS settings of the first subnet with a domain apply to the whole link",
             );
         }
+
         let first = tables.into_iter().find(|table| !table.text().is_empty());
         if let (None, Some(style)) = (&first, self.style) {
             style.mark_changed("DNS is updated only on links with a `ddns-domainname`");
@@ -312,7 +332,8 @@ impl<'s> Updates<'s> {
 
     /// The `hostname` of a host that is declared in a scope with these parameters.
     pub(super) fn hostname(&self, host: &'s Statement, outer: &Naming<'s>) -> Option<String> {
-        let (own, naming) = (Naming::default().child(host), outer.child(host));
+        let own = Naming::default().child(host);
+        let naming = outer.child(host);
         let declared = naming
             .0
             .into_iter()
@@ -326,6 +347,7 @@ impl<'s> Updates<'s> {
                 None => return None,
             },
         };
+
         // A single label gets the domain of the host's link.
         let [domain, global] =
             [&naming, &self.global].map(|naming| self.domain(naming).map(|(domain, _)| domain));

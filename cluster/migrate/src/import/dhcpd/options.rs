@@ -76,7 +76,8 @@ pub(super) struct Definitions {
 
 /// Parses a dhcpd option type into its field types and the number of trailing fields that repeat.
 fn types(words: &[&str]) -> Option<(Vec<&'static str>, usize)> {
-    let (mut types, mut array_from) = (Vec::new(), None);
+    let mut types = Vec::new();
+    let mut array_from = None;
     let mut rest = words;
     while !rest.is_empty() {
         let (kind, len) = match rest {
@@ -115,6 +116,7 @@ fn types(words: &[&str]) -> Option<(Vec<&'static str>, usize)> {
         types.extend(kind);
         rest = &rest[len..];
     }
+
     let repeated = array_from.map_or(0, |from| types.len() - from);
     (1..=FIELDS_MAX)
         .contains(&types.len())
@@ -126,35 +128,35 @@ pub(super) fn is_dhcpv4(name: &str) -> bool {
     !name.contains('.') && !name.starts_with("dhcp6") || name.starts_with("dhcp.")
 }
 
+/// The definitions in [`BUILT_IN`], by qualified name.
+fn built_in() -> BTreeMap<String, Definition> {
+    let mut all = BTreeMap::new();
+    for (kind, names) in BUILT_IN {
+        for (name, code) in names.split(' ').filter_map(|known| known.split_once('=')) {
+            let definition = Definition {
+                code: code.parse().unwrap_or_default(),
+                enterprise: None,
+                types: kind.trim_end_matches('+').split(',').collect(),
+                repeated: kind.ends_with('+').into(),
+            };
+            all.insert(format!("{DHCP6_SPACE}.{name}"), definition);
+        }
+    }
+    all
+}
+
 impl Definitions {
     /// Reads the definitions, and adds an `[[option]]` for each one that the network file can describe.
     pub(super) fn read(root: &Statement, tables: &mut Vec<Table>) -> Self {
-        let mut all = BTreeMap::new();
-        for (kind, names) in BUILT_IN {
-            for (name, code) in names.split(' ').filter_map(|known| known.split_once('=')) {
-                let (types, repeated) = (
-                    kind.trim_end_matches('+').split(',').collect(),
-                    kind.ends_with('+').into(),
-                );
-                let code = code.parse().unwrap_or_default();
-                all.insert(
-                    format!("{DHCP6_SPACE}.{name}"),
-                    Definition {
-                        code,
-                        enterprise: None,
-                        types,
-                        repeated,
-                    },
-                );
-            }
-        }
-        let (mut statements, mut vendors, mut converted) =
-            (Vec::new(), BTreeMap::new(), Vec::new());
+        let mut statements = Vec::new();
         root.find_all("option", &mut statements);
         let statements: Vec<_> = statements
             .into_iter()
             .map(|statement| (statement, statement.words()))
             .collect();
+
+        // Find the enterprise number of each option space first, wherever in the file it is declared.
+        let mut vendors = BTreeMap::new();
         for (statement, words) in &statements {
             match &words.iter().map(String::as_str).collect::<Vec<_>>()[1..] {
                 ["space", ..] => statement.mark_converted(),
@@ -165,6 +167,9 @@ impl Definitions {
                 _ => {}
             }
         }
+
+        let mut all = built_in();
+        let mut converted = Vec::new();
         let mut count = 0;
         for (statement, words) in statements
             .iter()
@@ -177,6 +182,7 @@ impl Definitions {
             if is_dhcpv4(name) {
                 continue;
             }
+
             count += 1;
             let (space, short) = name.split_once('.').unwrap_or(("dhcp", name));
             let enterprise = vendors.get(space).copied();
@@ -193,6 +199,7 @@ impl Definitions {
                 );
                 continue;
             }
+
             let native_name =
                 if space == DHCP6_SPACE { short } else { name }.replace(['-', '.'], "_");
             let wire = if repeated < 2 {
@@ -221,6 +228,7 @@ impl Definitions {
                     "the definition is omitted, and the option's values are converted to raw bytes",
                 ),
             }
+
             all.insert(
                 (*name).to_owned(),
                 Definition {
@@ -231,6 +239,7 @@ impl Definitions {
                 },
             );
         }
+
         Self {
             all,
             dictionary: Dictionary::new(&converted).unwrap_or_default(),
@@ -270,6 +279,7 @@ impl Definition {
         };
         let tokens: Vec<Token> = tokens.chunk_by(continues).map(join).collect();
         let mut tokens: Vec<&Token> = tokens.iter().filter(|token| token.word() != ",").collect();
+
         match (&self.types[..], &tokens[..]) {
             (["empty"], []) => return Ok(Vec::new()),
             (_, [equals, only]) if equals.word() == "=" => {
@@ -286,6 +296,7 @@ impl Definition {
             }
             _ => {}
         }
+
         let repeating = self.types[self.types.len() - self.repeated..]
             .iter()
             .cycle();
@@ -307,6 +318,7 @@ impl Definition {
                 format!("`{token}` is not a valid {kind} value (DNS names are not resolved)")
             })
         };
+
         Ok(self
             .types
             .iter()

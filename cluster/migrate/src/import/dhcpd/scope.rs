@@ -67,6 +67,7 @@ impl<'s> Scope<'s> {
             _ if block.is("class") || block.is("subclass") => BlockKind::Class,
             _ => BlockKind::Other,
         };
+
         for statement in block
             .children()
             .iter()
@@ -103,11 +104,13 @@ impl<'s> Scope<'s> {
             }
             _ => return,
         };
-        match number(value).and_then(|number| {
+
+        let parsed = number(value).and_then(|number| {
             u32::try_from(number)
                 .or_else(|_| i32::try_from(number).map(i32::cast_unsigned))
                 .ok()
-        }) {
+        });
+        match parsed {
             Some(number) => {
                 statement.mark_converted();
                 *field = Some((number, statement));
@@ -123,12 +126,15 @@ impl<'s> Scope<'s> {
         definitions: &Definitions,
         kind: BlockKind,
     ) -> Result<(), String> {
-        let (option, is_global) = (definitions.by_name(name)?, kind == BlockKind::Top);
-        let (code, data) = (option.code, option.encode(&statement.tokens[2..])?);
+        let option = definitions.by_name(name)?;
+        let code = option.code;
+        let data = option.encode(&statement.tokens[2..])?;
         if let Some(vendor) = option.enterprise {
             self.vendor_options.insert((vendor, code), data);
             return Ok(());
         }
+
+        let is_global = kind == BlockKind::Top;
         match (code, catalogue::reserved(code)) {
             (PREFERENCE, _) if kind != BlockKind::Other => self.preference = data.first().copied(),
             (RAPID_COMMIT, _) if is_global => self.rapid_commit = true,
@@ -182,18 +188,18 @@ impl<'s> Scope<'s> {
     /// The parameters of the blocks that enclose this scope but not `subnet`.
     pub(super) fn outside(&self, subnet: &Self) -> &[&'s Statement] {
         let pairs = self.statements.iter().zip(&subnet.statements);
-        &self.statements[pairs
+        let common = pairs
             .take_while(|(one, other)| std::ptr::eq(**one, **other))
-            .count()..]
+            .count();
+        &self.statements[common..]
     }
 
     /// Returns this subnet scope without its options, overlaid with the parameters of a host's groups.
     pub(super) fn overlay(&self, groups: &Self, definitions: &Definitions) -> Self {
-        let (options, vendor_options, option_statements) = Default::default();
         let mut merged = Self {
-            options,
-            vendor_options,
-            option_statements,
+            options: BTreeMap::new(),
+            vendor_options: BTreeMap::new(),
+            option_statements: Vec::new(),
             ..self.clone()
         };
         for statement in groups.outside(self) {
@@ -217,6 +223,7 @@ impl<'s> Scope<'s> {
             .into_iter()
             .map(|(code, data)| option(code.into(), data))
             .collect();
+
         let vendor_options = std::mem::take(&mut self.vendor_options);
         for vendor in vendor_options
             .keys()
@@ -238,6 +245,7 @@ impl<'s> Scope<'s> {
                 vendor.to_be_bytes().into_iter().chain(suboptions).collect(),
             ));
         }
+
         table.options = options_table(
             &definitions.dictionary,
             &DhcpOptions {
@@ -293,6 +301,7 @@ impl<'s> Scope<'s> {
             };
             let fraction =
                 ((f64::from(secs) / preferred * 1000.0).round() / 1000.0).clamp(0.001, max);
+
             if self.lifetimes()[0] == u32::MAX {
                 statement
                     .mark_changed("a lease with an infinite preferred lifetime is never renewed");
@@ -304,6 +313,7 @@ impl<'s> Scope<'s> {
             }
             fraction
         };
+
         let t2 = fraction(self.timers[1], 0.8, 1.0);
         [fraction(self.timers[0], 0.5, t2), t2]
     }
@@ -319,7 +329,9 @@ impl<'s> Scope<'s> {
                 .map(|(_, statement)| statement.take_comments())
                 .unwrap_or_default()
         };
-        let (secs, timer_fractions) = (self.lifetimes(), self.timer_fractions());
+        let secs = self.lifetimes();
+        let timer_fractions = self.timer_fractions();
+
         table.set_with_comments(preferred, lifetime(secs[0]), comments(self.preferred));
         table.set_with_comments(valid, lifetime(secs[1]), comments(self.valid));
         table.set_with_comments("t1", timer_fractions[0], comments(self.timers[0]));
@@ -340,6 +352,7 @@ impl<'s> Scope<'s> {
         for (_, statement) in self.timers.iter().chain([&self.cache_percent]).flatten() {
             statement.mark_skipped("supported for pools, but not for classes or hosts");
         }
+
         self.valid.or(self.preferred)?;
         let merged = Self {
             valid: self.valid.or(parent.valid),

@@ -179,7 +179,8 @@ impl<'t> Parser<'t> {
 
     fn advance(&mut self, len: usize) -> &'t str {
         let (taken, rest) = self.rest.split_at(len);
-        (self.rest, self.line) = (rest, self.line + taken.matches('\n').count());
+        self.rest = rest;
+        self.line += taken.matches('\n').count();
         taken
     }
 
@@ -212,7 +213,10 @@ impl<'t> Parser<'t> {
 
     /// The next statement. `None` at the end of the block or of the file.
     pub(super) fn statement(&mut self, depth: usize) -> Result<Option<Statement>, &'static str> {
-        self.items = if depth == 0 { 0 } else { self.items };
+        if depth == 0 {
+            self.items = 0;
+        }
+
         while self.peek()? == Some(';') {
             self.advance(1);
         }
@@ -221,12 +225,14 @@ impl<'t> Parser<'t> {
             (_, DEPTH_MAX..) => return Err("too many nested blocks"),
             _ => {}
         }
+
         let mut statement = Statement {
             file: Rc::clone(&self.file),
             line: self.line,
             ..Statement::default()
         };
         self.items += STATEMENT_ITEMS;
+
         let comments = loop {
             // The type of an option may be a record in braces.
             let is_type = statement.is("option")
@@ -241,7 +247,8 @@ impl<'t> Parser<'t> {
                 ';' => break Vec::new(),
                 '{' if !is_type => {
                     self.advance(1);
-                    let (before, mut block) = (std::mem::take(&mut self.comments), Vec::new());
+                    let before = std::mem::take(&mut self.comments);
+                    let mut block = Vec::new();
                     while let Some(inner) = self.statement(depth + 1)? {
                         block.push(inner);
                     }
@@ -265,6 +272,8 @@ impl<'t> Parser<'t> {
             statement.tokens.push(token);
             self.items += 1;
         };
+
+        // Skip the `;` or `}`. A comment on the same line belongs to this statement.
         self.advance(1);
         self.rest = self.rest.trim_start_matches([' ', '\t']);
         if self.rest.starts_with('#') {
@@ -298,20 +307,24 @@ fn read_file(path: &Path, depth: usize, totals: &mut Totals) -> Result<Statement
             BYTES_MAX >> 20
         ));
     }
-    let (mut parser, mut block) = (Parser::new(path, &source.text), Vec::new());
+
+    let mut parser = Parser::new(path, &source.text);
+    let mut block = Vec::new();
     loop {
         let next = parser.statement(0);
         totals.items += parser.items;
-        match if totals.items > ITEMS_MAX {
+        let next = if totals.items > ITEMS_MAX {
             Err(TOO_MANY)
         } else {
             next
-        } {
+        };
+        match next {
             Ok(Some(statement)) => block.push(statement),
             Ok(None) => break,
             Err(reason) => return Err(format!("{}:{}: {reason}", path.display(), parser.line)),
         }
     }
+
     let block = Some(expand_includes(block, &source, depth, totals)?);
     Ok(Statement {
         block,
@@ -331,6 +344,7 @@ fn expand_includes(
         if let Some(inner) = statement.block.take() {
             statement.block = Some(expand_includes(inner, source, depth + 1, totals)?);
         }
+
         let mut included = Vec::new();
         if statement.is("include") {
             // The files may have been copied from another machine into a single directory.
@@ -349,6 +363,7 @@ fn expand_includes(
                     reason
                 }
             })?;
+
             statement
                 .comments
                 .borrow_mut()
@@ -356,6 +371,7 @@ fn expand_includes(
             statement.mark_converted();
             included = file.block.unwrap_or_default();
         }
+
         all.push(statement);
         all.append(&mut included);
     }

@@ -111,7 +111,8 @@ pub(super) fn collect(block: &Statement, updates_dns: bool, entries: &mut Vec<En
             .verdict
             .take()
             .unwrap_or_else(|| omission(statement, updates_dns));
-        // These statements accept any words, so they would hide the next one.
+
+        // These statements accept any words, so after a missing `;` they would swallow the next statement.
         let is_lenient = matches!(verdict, Verdict::Unneeded(_))
             || ["option", "primary", "secondary"]
                 .iter()
@@ -119,6 +120,7 @@ pub(super) fn collect(block: &Statement, updates_dns: bool, entries: &mut Vec<En
         if is_lenient && let Some(keyword) = next_keyword(statement) {
             verdict = Verdict::Skipped(format!("missing `;` before `{keyword}`"));
         }
+
         let is_opaque = verdict.is_omitted() || statement.is("key");
         let text = statement
             .tokens
@@ -140,6 +142,7 @@ pub(super) fn collect(block: &Statement, updates_dns: bool, entries: &mut Vec<En
             parameter,
             verdict,
         });
+
         if !is_opaque {
             collect(statement, updates_dns, entries);
         }
@@ -152,6 +155,7 @@ fn omission(statement: &Statement, updates_dns: bool) -> Verdict {
         .iter()
         .any(|word| statement.is(word));
     let key = words.get(usize::from(is_switch)).map_or("", String::as_str);
+
     let has_key = |names: &str| {
         names.split(' ').any(|name| {
             name.strip_suffix('*')
@@ -163,6 +167,7 @@ fn omission(statement: &Statement, updates_dns: bool) -> Verdict {
             .find(|(names, _)| has_key(names))
             .map(|(_, why)| *why)
     };
+
     match find(UNNEEDED) {
         Some(reason) => unneeded(statement, reason),
         None if key == "option" && words.get(1).is_some_and(|name| is_dhcpv4(name)) => {
@@ -195,6 +200,7 @@ fn next_keyword(statement: &Statement) -> Option<String> {
     if statement.block.is_some() {
         return None;
     }
+
     let before_expression = statement
         .words()
         .into_iter()

@@ -86,6 +86,7 @@ impl<'k> Database<'k> {
                 self.node.text(key)
             }
         };
+
         let mut command = Command::new(program);
         // Pass the password in the environment, which other users cannot read.
         let (password, options, variables): (_, Keys, Keys) = match self.dialect {
@@ -120,6 +121,7 @@ impl<'k> Database<'k> {
                 ("MYSQL_PWD", options, &[])
             }
         };
+
         command.args(
             options
                 .iter()
@@ -145,6 +147,7 @@ impl<'k> Database<'k> {
                 self.name()
             )
         };
+
         let mut attempts = programs
             .iter()
             .map(|program| self.command(program, query).output());
@@ -156,6 +159,7 @@ impl<'k> Database<'k> {
         let output = found
             .ok_or_else(|| read_error(&format!("{} not found; install {package}", programs[0])))?;
         let output = output.map_err(|error| read_error(&error.to_string()))?;
+
         if !output.status.success() {
             return Err(read_error(String::from_utf8_lossy(&output.stderr).trim()));
         }

@@ -38,20 +38,13 @@ impl Updates {
                 .map(|(text, _)| text)
                 .or(old)
         };
-        let [
-            sends,
-            overrides_client,
-            overrides_refusal,
-            resolves,
-            on_renew,
-        ] = [
-            "ddns-send-updates",
-            "ddns-override-client-update",
-            "ddns-override-no-update",
-            "ddns-use-conflict-resolution",
-            "ddns-update-on-renew",
-        ]
-        .map(flag);
+
+        // Everything is read before the early return, because reading a parameter marks it as converted.
+        let sends = flag("ddns-send-updates");
+        let overrides_client = flag("ddns-override-client-update");
+        let overrides_refusal = flag("ddns-override-no-update");
+        let resolves = flag("ddns-use-conflict-resolution");
+        let on_renew = flag("ddns-update-on-renew");
         let mode = text("ddns-conflict-resolution-mode")
             .or((resolves == Some(false)).then_some("no-check-with-dhcid"));
         let [ttl, ttl_min, ttl_max] = ["ddns-ttl", "ddns-ttl-min", "ddns-ttl-max"].map(|key| {
@@ -63,6 +56,7 @@ impl Updates {
         if !connection.is_some_and(is_enabled) || sends == Some(false) {
             return Self(Vec::new());
         }
+
         let changed = |key, description| {
             scopes
                 .iter()
@@ -81,6 +75,7 @@ impl Updates {
                 "only failed updates are repeated; `leasehold names repeat` repeats all",
             );
         }
+
         let update = match (
             overrides_refusal == Some(true),
             overrides_client == Some(true),
@@ -96,6 +91,7 @@ impl Updates {
                 "always"
             }
         };
+
         let mut keys = vec![("update", update.into())];
         if matches!(
             text("ddns-replace-client-name"),
@@ -141,6 +137,7 @@ pub(super) fn convert(
         .get("dhcp-ddns")
         .inspect(|node| mark_connection(node));
     let enabled = connection.filter(|node| is_enabled(node));
+
     match (&settings.ddns, enabled, root.get(D2)) {
         (Some(file), _, embedded) => {
             if let Some(node) = embedded {
@@ -182,6 +179,7 @@ fn convert_file(file: &Path, report: &mut Report) -> Result<(Vec<Table>, Keys), 
             file.display()
         )
     })?;
+
     let converted = zones_and_keys(server);
     verdicts::collect(server, "", "", &mut report.entries);
     Ok(converted)
@@ -189,23 +187,28 @@ fn convert_file(file: &Path, report: &mut Report) -> Result<(Vec<Table>, Keys), 
 
 fn zones_and_keys(server: &Node) -> (Vec<Table>, Keys) {
     mark_connection(server);
-    let (mut zones, mut used, mut keys) = (Vec::new(), BTreeSet::new(), Keys::default());
+
+    let mut zones = Vec::new();
+    let mut used = BTreeSet::new();
     let directions = ["forward-ddns", "reverse-ddns"]
         .into_iter()
         .filter_map(|key| server.get(key));
     for domain in directions.flat_map(|direction| direction.list("ddns-domains")) {
-        let (servers, default_key) = (domain.list("dns-servers"), domain.text("key-name"));
+        let servers = domain.list("dns-servers");
+        let default_key = domain.text("key-name");
         let key = servers
             .first()
             .and_then(|server| server.text("key-name"))
             .or(default_key);
         let addresses = servers.iter().filter_map(|server| {
-            match server.text("key-name").or(default_key) == key {
-                true => address(server)
-                    .or_else(|| server.refuse("missing or invalid `ip-address` or `port`")),
-                false => server.refuse("all servers of a zone must use the same key"),
+            if server.text("key-name").or(default_key) == key {
+                address(server)
+                    .or_else(|| server.refuse("missing or invalid `ip-address` or `port`"))
+            } else {
+                server.refuse("all servers of a zone must use the same key")
             }
         });
+
         if let Some(zone) = dns::zone(
             domain,
             domain.text("name").unwrap_or_default(),
@@ -216,6 +219,8 @@ fn zones_and_keys(server: &Node) -> (Vec<Table>, Keys) {
             used.extend(key.map(dns::normalise));
         }
     }
+
+    let mut keys = Keys::default();
     for key in server.list("tsig-keys") {
         let [name, algorithm, secret] =
             ["name", "algorithm", "secret"].map(|name| key.text(name).unwrap_or_default());
@@ -223,6 +228,7 @@ fn zones_and_keys(server: &Node) -> (Vec<Table>, Keys) {
             key.mark_unneeded(dns::UNUSED_KEY);
             continue;
         }
+
         // A server that accepts truncated signatures also accepts whole ones (RFC 8945 §5.2.2.1).
         key.number("digest-bits");
         match key

@@ -149,12 +149,14 @@ fn options_with_bytes(node: &Node) -> Vec<Reference<'_>> {
 impl<'k> Definitions<'k> {
     /// Reads `option-def`, and adds an `[[option]]` for each one that the network file can describe.
     pub(super) fn read(server: &'k Node, tables: &mut Vec<Table>) -> Self {
-        let (mut all, mut converted) = (Vec::new(), Vec::new());
+        let mut all = Vec::new();
+        let mut converted = Vec::new();
         let binary = options_with_bytes(server);
         for node in server.list("option-def") {
             let Some(definition) = Definition::read(node) else {
                 continue;
             };
+
             let is_known =
                 definition.space == DHCP6_SPACE && catalogue::by_code(definition.code).is_some();
             let is_valid = |wire: &v1::OptionDefinition| {
@@ -179,6 +181,8 @@ impl<'k> Definitions<'k> {
             }
             all.push(definition);
         }
+
+        // The built-in definitions come last, so that those of the file take precedence.
         let kind = |code| {
             TYPES
                 .iter()
@@ -195,6 +199,7 @@ impl<'k> Definitions<'k> {
                     .map(|space| Definition::new(space, *code, name, kind)),
             );
         }
+
         Self {
             all,
             dictionary: Dictionary::new(&converted).unwrap_or_default(),
@@ -221,9 +226,10 @@ impl<'k> Definitions<'k> {
 
 impl<'k> Definition<'k> {
     fn new(space: &'k str, code: u16, name: &'k str, kind: &'k str) -> Self {
-        let (kind, encapsulates) = kind
-            .split_once('>')
-            .map_or((kind, None), |(kind, space)| (kind, Some(space)));
+        let (kind, encapsulates) = match kind.split_once('>') {
+            Some((kind, space)) => (kind, Some(space)),
+            None => (kind, None),
+        };
         let types = kind.trim_end_matches('+').split(',').collect();
         Self {
             space,
@@ -243,15 +249,14 @@ impl<'k> Definition<'k> {
         else {
             return node.refuse("missing `name`, `code` or `type`");
         };
+
         let types = match node.text("record-types") {
             Some(fields) if kind == "record" => fields,
             _ => kind,
         };
         let types = types.split(',').map(str::trim);
-        let (is_array, encapsulates) = (
-            node.flag("array").unwrap_or(false),
-            node.text("encapsulate"),
-        );
+        let is_array = node.flag("array").unwrap_or(false);
+        let encapsulates = node.text("encapsulate");
         Some(Self {
             space: space(node),
             code,

@@ -69,12 +69,14 @@ pub(super) fn settings(node: &Node) -> Parts {
             parts.insert(part);
         }
     }
+
     if has(
         node,
         &["require-client-classes", "evaluate-additional-classes"],
     ) {
         parts.extend([Part::Lifetimes, Part::Options]);
     }
+
     for key in ["subnet6", "pools", "pd-pools", "reservations"] {
         parts.extend(node.list(key).iter().flat_map(settings));
     }
@@ -93,7 +95,8 @@ impl<'k> ClassEffects<'k> {
     pub(super) fn new(server: &'k Node) -> Self {
         let mut effects = Self::default();
         effects.add_guards(server);
-        // A test can refer only to earlier classes.
+
+        // A test can refer only to earlier classes, so going backwards passes each effect on to all that it depends on.
         for class in server.list("client-classes").iter().rev() {
             let Some(name) = class.text("name") else {
                 continue;
@@ -106,6 +109,7 @@ impl<'k> ClassEffects<'k> {
                     settings(class)
                 },
             );
+
             let parts = effects.all(&[name]);
             for (_, used) in class
                 .peek_strings(&["test", "template-test"])

@@ -2,7 +2,7 @@
 
 use leasehold_model::expression::{Expression, ValueExpression};
 use leasehold_model::options::check_path;
-use leasehold_proto::v1::{ComputedOption, DhcpOptions, OptionPath};
+use leasehold_proto::v1::{ComputedOption, DhcpOptions};
 
 use super::definitions::{DHCP6_SPACE, Definitions, enterprise, space};
 use super::membership::members;
@@ -30,6 +30,7 @@ pub(super) fn read<'k>(server: &'k Node, definitions: &Definitions<'k>) -> Vec<A
         return Vec::new();
     };
     hook.mark_converted();
+
     let mut actions = Vec::new();
     for entry in hook
         .get("parameters")
@@ -49,6 +50,7 @@ pub(super) fn read<'k>(server: &'k Node, definitions: &Definitions<'k>) -> Vec<A
             entry.mark_skipped("only the sub-options of option 17 can be computed");
         }
     }
+
     let (adding, mut all): (Vec<_>, Vec<_>) = actions.into_iter().partition(|action| action.is_add);
     all.reverse();
     all.extend(adding);
@@ -62,21 +64,19 @@ fn read_action<'k>(entries: &[&'k Node], definitions: &Definitions<'k>) -> Optio
         .resolve(node)
         .map_or_else(|reason| node.refuse(reason), Some)?;
     let key = match (entries.len(), enterprise(space(node))) {
-        (1, _) if space(node) == DHCP6_SPACE => (definition.code, None, None),
-        (2, Some(vendor)) => (VENDOR_OPTS, Some(vendor), Some(definition.code)),
+        (1, _) if space(node) == DHCP6_SPACE => OptionKey::of_code(definition.code),
+        (2, Some(vendor)) => OptionKey::of_vendor(vendor, definition.code),
         _ => {
             return node
                 .refuse("`space` must be `dhcp6` for an option, and a vendor's for a sub-option");
         }
     };
-    let path = OptionPath {
-        code: key.0.into(),
-        enterprise: key.1,
-        sub_option: key.2.map(u32::from),
-    };
+
+    let path = key.path();
     if let Err(error) = check_path(&path) {
         return node.refuse(error.to_string());
     }
+
     let found = ["add", "supersede", "remove"]
         .into_iter()
         .find_map(|verb| Some((verb, node.text(verb)?)));
@@ -87,6 +87,7 @@ fn read_action<'k>(entries: &[&'k Node], definitions: &Definitions<'k>) -> Optio
         _ => ValueExpression::parse(text, &classes).map(drop),
     };
     parsed.map_or_else(|error| node.refuse(error.to_string()), Some)?;
+
     let is_csv = node.flag("csv-format") == Some(true);
     if is_csv && !matches!(definition.types[..], [only] if TEXT_TYPES.contains(&only)) {
         return node.refuse(
@@ -98,6 +99,7 @@ fn read_action<'k>(entries: &[&'k Node], definitions: &Definitions<'k>) -> Optio
             node.mark_key_changed(flag, "option 17 is sent if and only if it has a sub-option");
         }
     }
+
     let mut tests = Vec::new();
     for class in entries
         .iter()
@@ -105,14 +107,16 @@ fn read_action<'k>(entries: &[&'k Node], definitions: &Definitions<'k>) -> Optio
     {
         tests.push(format!("member('{class}')"));
     }
+
     let mut options = DhcpOptions::default();
     if verb == "remove" {
         tests.push(format!("({text})"));
         options.unset.push(path);
     } else {
         tests.push(format!("{text} != ''"));
-        let raw =
-            !is_csv && key.1.is_none() && (definition.types != ["string"] || definition.is_array);
+        let raw = !is_csv
+            && key.enterprise.is_none()
+            && (definition.types != ["string"] || definition.is_array);
         options.computed.push(ComputedOption {
             path: Some(path),
             expression: text.to_owned(),
@@ -120,6 +124,7 @@ fn read_action<'k>(entries: &[&'k Node], definitions: &Definitions<'k>) -> Optio
             raw,
         });
     }
+
     Some(Action {
         node,
         key,

@@ -18,8 +18,13 @@ use crate::import::report::HasVerdict;
 
 const TIED_BY_ADDRESS: &str = "the reservation applies only on the link that contains its address";
 
-/// Returns whether subnet reservations and global reservations are enabled.
-pub(super) fn reservation_modes(scopes: &Scopes<'_>) -> (bool, bool) {
+/// Which reservations Kea uses in a subnet.
+struct ReservationModes {
+    in_subnet: bool,
+    global: bool,
+}
+
+fn reservation_modes(scopes: &Scopes<'_>) -> ReservationModes {
     let mode = inherited(scopes, "reservation-mode", Node::text);
     let in_pools = "reserved addresses inside pools are assigned too, whereas Kea ignores them";
     if let Some(("out-of-pool", scope)) = mode {
@@ -28,16 +33,17 @@ pub(super) fn reservation_modes(scopes: &Scopes<'_>) -> (bool, bool) {
     if let Some((true, scope)) = inherited(scopes, "reservations-out-of-pool", Node::flag) {
         scope.mark_key_changed("reservations-out-of-pool", in_pools);
     }
+
     let mode = mode.map_or("all", |(mode, _)| mode);
     let flag =
         |key, default| inherited(scopes, key, Node::flag).map_or(default, |(is_on, _)| is_on);
-    (
-        flag(
+    ReservationModes {
+        in_subnet: flag(
             "reservations-in-subnet",
             matches!(mode, "all" | "out-of-pool"),
         ),
-        flag("reservations-global", mode == "global"),
-    )
+        global: flag("reservations-global", mode == "global"),
+    }
 }
 
 /// The first address and list index of each global reservation that has an address.
@@ -96,19 +102,19 @@ pub(super) struct SubnetContext<'h, 'k> {
 impl<'k> Conversion<'k> {
     /// Converts the reservations of a subnet, and the global ones that can only be served there.
     pub(super) fn hosts(&mut self, context: SubnetContext<'_, 'k>) {
-        let (own, global) = (
-            context.subnet.scopes[0].list("reservations"),
-            self.server.list("reservations"),
-        );
-        let (subnet_enabled, global_enabled) = reservation_modes(&context.subnet.scopes);
-        self.global_hosts.push(global_enabled);
+        let own = context.subnet.scopes[0].list("reservations");
+        let global = self.server.list("reservations");
+        let modes = reservation_modes(&context.subnet.scopes);
+        self.global_hosts.push(modes.global);
+
         self.identifiers.skip_shadowed(own);
         for node in own {
-            self.add_host(node, Some(context), subnet_enabled);
+            self.add_host(node, Some(context), modes.in_subnet);
         }
-        if !global_enabled {
+        if !modes.global {
             return;
         }
+
         let on_link = context.subnet.prefix;
         let inside = self
             .global_by_address
@@ -118,6 +124,7 @@ impl<'k> Conversion<'k> {
         } else {
             inside.map(|(_, at)| *at).collect()
         };
+
         let mut settings = None;
         for at in indexes {
             self.add_host(&global[at], Some(context), true);
@@ -160,6 +167,7 @@ impl<'k> Conversion<'k> {
         if node.verdict().is_some() {
             return;
         }
+
         let is_early = context.is_none() && !self.early_hosts.is_empty();
         if !is_used && !is_early {
             return node.mark_unneeded("the Kea configuration disables reservations in this scope");
@@ -167,6 +175,7 @@ impl<'k> Conversion<'k> {
         let Some(identifier) = self.identifiers.of(node) else {
             return;
         };
+
         let mut table = self.origins.table("[[host]]", node);
         table.set(
             "name",
@@ -183,6 +192,7 @@ impl<'k> Conversion<'k> {
         if context.is_none() && self.identifiers.is_line(identifier.0) {
             table.set("identify_by", identifier.0);
         }
+
         let is_in_shared_network = !self.is_global(node)
             && context.is_some_and(|context| context.subnet.local_scopes().len() > 1);
         let mut classes = BTreeSet::from_iter(self.classes.of_host(node, is_in_shared_network));
@@ -196,6 +206,7 @@ impl<'k> Conversion<'k> {
                     .map(str::to_owned),
             );
         }
+
         if is_used {
             classes.extend(self.write_host(node, context, &mut table));
         } else {
@@ -207,6 +218,7 @@ impl<'k> Conversion<'k> {
             }
         }
         table.set("classes", Vec::from_iter(classes));
+
         node.mark_converted();
         self.hosts.push(node);
         self.tables.push(table);
@@ -223,6 +235,7 @@ impl<'k> Conversion<'k> {
             || vec![self.server],
             |context| context.subnet.scopes.clone(),
         );
+
         table.set("addresses", node.strings(&["ip-addresses"]));
         table.set("prefixes", node.strings(&["prefixes"]));
         if let Some(name) = names::hostname(node, &scopes) {
@@ -236,6 +249,7 @@ impl<'k> Conversion<'k> {
                 "one IA receives all reserved addresses or prefixes, whereas Kea assigns one per IA",
             );
         }
+
         // A pool lease already carries the subnet's options and lifetimes.
         let context = if context.is_some() && has_fixed_leases(node) {
             context
@@ -249,6 +263,7 @@ impl<'k> Conversion<'k> {
                  and T2 from a pool on the link",
             );
         }
+
         let inherited_len = context.map_or(0, |context| context.inherited_len);
         let has_options = |node: &Node| !node.list("option-data").is_empty();
         let mut pools = ["pools", "pd-pools"]
@@ -276,6 +291,7 @@ impl<'k> Conversion<'k> {
         let classes = self.classes.for_tagged_options(tagged, &mut options);
         self.classes.record_host(&options);
         self.definitions.write(options, &[node], table);
+
         table.comments = [
             scopes[0]
                 .get("reservations")

@@ -32,6 +32,7 @@ impl<'k> Identifiers<'k> {
             listed if listed == ["auto"] => vec!["hw-address", "duid", "flex-id"],
             listed => listed,
         };
+
         let hook = server.hook("flex_id");
         let mut flex_key = hook.and_then(flex_key);
         let identify_by = hook.and_then(identify_by);
@@ -39,6 +40,7 @@ impl<'k> Identifiers<'k> {
         if identify_by.is_some_and(|setting| setting != BY_DUID) {
             flex_key.get_or_insert("duid");
         }
+
         Self {
             enabled,
             flex_key,
@@ -67,17 +69,20 @@ impl<'k> Identifiers<'k> {
         let key = key.or_else(|| {
             host.refuse("the flex_id hook's `identifier-expression` is missing or unsupported")
         })?;
+
         if !self.enabled.contains(&kind) {
             host.mark_unneeded(format!(
                 "unused in Kea, because `host-reservation-identifiers` does not list {kind}"
             ));
             return None;
         }
+
         let mut bytes = values::parse_binary(text)
             .or_else(|| host.refuse(format!("`{text}` is not hexadecimal")))?;
         if (kind, key) == ("flex-id", "duid") {
             bytes.splice(..0, PSEUDO_DUID_TYPE);
         }
+
         let value = match (key, bytes.split_first_chunk()) {
             ("duid" | "link_layer", _) => {
                 Vec::from_iter(bytes.iter().map(|byte| format!("{byte:02x}"))).join(":")
@@ -95,12 +100,14 @@ impl<'k> Identifiers<'k> {
         if self.enabled.iter().find(|kind| **kind != "flex-id") != Some(&"hw-address") {
             return;
         }
+
         let bytes = |node: &Node, key| values::parse_binary(node.text(key)?);
         let hardware: BTreeSet<Vec<u8>> = reservations
             .iter()
             .filter_map(|node| bytes(node, "hw-address"))
             .collect();
         for node in reservations {
+            // A DUID-LLT or DUID-LL ends in the hardware address.
             if let Some([0, 1, _, _, _, _, _, _, address @ ..] | [0, 3, _, _, address @ ..]) =
                 bytes(node, "duid").as_deref()
                 && hardware.contains(address)
@@ -128,7 +135,9 @@ fn flex_key(hook: &Node) -> Option<&'static str> {
         .unwrap_or(&expression)
         .strip_prefix("relay6[")?
         .split_once("].option[")?;
-    let (level, option) = (level.parse::<i8>().ok()?, rest.strip_suffix("].hex")?);
+    let level = level.parse::<i8>().ok()?;
+    let option = rest.strip_suffix("].hex")?;
+
     let key = match option
         .parse()
         .ok()
@@ -139,6 +148,7 @@ fn flex_key(hook: &Node) -> Option<&'static str> {
         38 => "subscriber_id",
         _ => return None,
     };
+
     hook.mark_converted();
     if level != -1 {
         parameters.mark_key_changed(
@@ -152,8 +162,8 @@ fn flex_key(hook: &Node) -> Option<&'static str> {
 /// The setting that identifies clients as `replace-client-id` and `ignore-iaid` do.
 fn identify_by(hook: &Node) -> Option<&str> {
     let parameters = hook.get("parameters")?;
-    let [replaces, ignores_iaid] =
-        ["replace-client-id", "ignore-iaid"].map(|key| parameters.flag(key) == Some(true));
+    let replaces = parameters.flag("replace-client-id") == Some(true);
+    let ignores_iaid = parameters.flag("ignore-iaid") == Some(true);
     let expression = parameters.text("identifier-expression").unwrap_or_default();
     if !replaces || expression.is_empty() {
         if ignores_iaid && expression.is_empty() {
@@ -161,6 +171,7 @@ fn identify_by(hook: &Node) -> Option<&str> {
         }
         return ignores_iaid.then_some(BY_DUID);
     }
+
     if let Err(error) = IdentifyBy::parse(expression) {
         parameters.mark_key_skipped(
             "replace-client-id",
@@ -168,6 +179,7 @@ fn identify_by(hook: &Node) -> Option<&str> {
         );
         return ignores_iaid.then_some(BY_DUID);
     }
+
     hook.mark_converted();
     let iaid = if ignores_iaid {
         "Clients whose messages lack the identifier are renumbered once, unless their IAID is 0"

@@ -66,6 +66,7 @@ impl Parser {
                 BYTES_MAX >> 20
             ));
         }
+
         self.files.push(OpenFile {
             source,
             name: path.display().to_string().into(),
@@ -117,7 +118,8 @@ impl Parser {
     fn peek(&mut self) -> Result<Option<char>, String> {
         loop {
             self.advance(self.rest().len() - self.rest().trim_start().len());
-            let (rest, is_trailing) = (self.rest(), self.line_has_token);
+            let rest = self.rest();
+            let is_trailing = self.line_has_token;
             let comment = if rest.starts_with('#') || rest.starts_with("//") {
                 let line = self.advance(rest.find('\n').unwrap_or(rest.len()));
                 let text = line.trim_start_matches(['#', '/']);
@@ -142,6 +144,7 @@ impl Parser {
             } else {
                 return Ok(rest.chars().next());
             };
+
             if self.comments.is_empty() {
                 self.is_trailing = is_trailing;
             }
@@ -161,6 +164,7 @@ impl Parser {
         let name = name
             .and_then(|name| name.trim().strip_prefix('"')?.strip_suffix('"'))
             .ok_or_else(|| invalid(self))?;
+
         let sibling = self
             .files
             .last()
@@ -185,9 +189,11 @@ impl Parser {
                 "brackets are nested more than {DEPTH_MAX} levels deep"
             )));
         }
+
         self.count_value()?;
         self.peek()?;
-        let ((file, line), mut comments) = (self.location(), std::mem::take(&mut self.comments));
+        let (file, line) = self.location();
+        let mut comments = std::mem::take(&mut self.comments);
         let value = if self.eat('[')? {
             Json::List(
                 self.members(']', depth)?
@@ -200,6 +206,7 @@ impl Parser {
         } else {
             self.scalar()?
         };
+
         comments.append(&mut self.comments);
         let node = Node {
             file,
@@ -215,19 +222,23 @@ impl Parser {
     }
 
     fn members(&mut self, close: char, depth: usize) -> Result<Vec<(String, Node)>, String> {
-        let (mut members, mut keys) = (Vec::<(String, Node)>::new(), BTreeSet::new());
+        let mut members: Vec<(String, Node)> = Vec::new();
+        let mut keys = BTreeSet::new();
         let mut counted = 0;
         loop {
             let mut has_comma = members.is_empty();
             while self.eat(',')? {
                 has_comma = true;
             }
+
+            // A comment on the line of the previous member belongs to that member.
             if let Some((_, last)) = members.last()
                 && self.is_trailing
                 && !self.comments.is_empty()
             {
                 last.comments.borrow_mut().push(self.comments.remove(0));
             }
+
             if self.eat(close)? {
                 members.shrink_to_fit();
                 return Ok(members);
@@ -235,6 +246,7 @@ impl Parser {
             if !has_comma {
                 return Err(self.error(&format!("expected `,` or `{close}`")));
             }
+
             let mut key = String::new();
             if close == '}' {
                 let Json::Scalar(serde_json::Value::String(name)) = self.scalar()? else {
@@ -253,6 +265,7 @@ impl Parser {
                 }
                 key = name;
             }
+
             let node = self.value(depth + 1)?;
             let is_object = matches!(&node.value, Json::Map(members) if !members.is_empty());
             counted += usize::from(close == '}' || !is_object);
@@ -277,10 +290,12 @@ impl Parser {
             rest.find(|c: char| !c.is_ascii_alphanumeric() && !"+-.".contains(c))
                 .unwrap_or(rest.len())
         };
+
         let token = &rest[..len];
         if token.contains('\u{fffd}') {
             return Err(self.error("invalid UTF-8 in string; save the file as UTF-8"));
         }
+
         // Kea also accepts numbers such as .5 and 010.
         let number = || {
             token
@@ -306,6 +321,7 @@ impl Parser {
                 ),
             })
         })?;
+
         self.advance(len);
         self.line_has_token = true;
         Ok(value)

@@ -54,6 +54,7 @@ pub(super) fn divide<'k>(
             .flat_map(|scope| scope.list("reservations"))
             .flat_map(move |host| host.strings(&[key]))
     };
+
     let owners: BTreeMap<Prefix, (usize, u32)> = (0..links.len())
         .flat_map(|at| {
             links[at]
@@ -70,7 +71,8 @@ pub(super) fn divide<'k>(
                 .collect()
         })
         .collect();
-    // These cannot be delegated.
+
+    // Relay addresses, reserved addresses and address pools cannot be delegated.
     let mut taken: BTreeSet<Prefix> = subnets()
         .flat_map(Subnet::relays)
         .map(|(relay, _)| relay)
@@ -91,11 +93,14 @@ pub(super) fn divide<'k>(
         .filter_map(values::prefix)
         .filter(|prefix| remainder(*prefix, &taken) == [*prefix])
         .collect();
+
+    // Each prefix pool gets what is neither on a link nor in an earlier pool.
     for (subnet, space) in subnets().zip(spaces.iter_mut().flatten()) {
         for pool in subnet.scopes[0].list("pd-pools") {
             let Some((prefix, length)) = prefix_pool(pool) else {
                 continue;
             };
+
             // A link may be the excluded part of a delegated prefix (RFC 6603).
             let excluded = read_prefix(pool, "excluded-prefix", "excluded-prefix-len")
                 .filter(|part| part.len_bits() > 0);
@@ -104,6 +109,7 @@ pub(super) fn divide<'k>(
                     .map(|(inner, _)| *inner)
                     .filter(|inner| Some(*inner) != excluded),
             );
+
             let mut parts = remainder(prefix, &taken);
             parts.retain(|part| u32::from(part.len_bits()) <= length);
             space
@@ -114,6 +120,8 @@ pub(super) fn divide<'k>(
         }
         space.pools.sort_by_key(|pool| pool.parts[0]);
     }
+
+    // Whatever is delegated is no longer on the link.
     for (subnet, space) in subnets().zip(spaces.iter_mut().flatten()) {
         let on_link: Vec<Prefix> = space
             .on_link
@@ -135,7 +143,9 @@ fn address_space<'k>(
     owners: &BTreeMap<Prefix, (usize, u32)>,
     foreign_relays: &BTreeSet<Prefix>,
 ) -> Space<'k> {
-    let (node, mut space) = (subnet.scopes[0], Space::default());
+    let node = subnet.scopes[0];
+    let mut space = Space::default();
+
     let mut holes: BTreeSet<Prefix> = foreign_relays
         .range(subnet.prefix..=Prefix::address(subnet.prefix.last_bits()))
         .copied()
@@ -149,6 +159,7 @@ fn address_space<'k>(
             );
         }
     }
+
     for pool in node.list("pools") {
         let Some(whole) = address_pool(pool) else {
             continue;
@@ -159,6 +170,7 @@ fn address_space<'k>(
             .collect();
         space.pools.extend(ranges(pool, &whole, &parts, None));
     }
+
     space.on_link = if values::is_link_local(subnet.prefix) {
         node.mark_key_changed("subnet", values::LINK_LOCAL);
         let parts = space.pools.iter().flat_map(|pool| &pool.parts);
@@ -201,6 +213,7 @@ fn ranges<'k>(
             "the parts that overlap a subnet, another pool, or a relay or reserved address are not assigned",
         );
     }
+
     let runs = parts.chunk_by(|part, next| part.last_bits().checked_add(1) == Some(next.bits()));
     runs.map(|run| PoolRange {
         node,
@@ -224,6 +237,7 @@ fn address_pool(pool: &Node) -> Option<Vec<Prefix>> {
         .or_else(|| values::prefix(text).map(|prefix| (prefix.bits(), prefix.last_bits())))
         .filter(|(first, last)| first <= last)
         .or_else(|| pool.refuse("invalid `pool`: expected a prefix or FIRST - LAST"))?;
+
     let largest_at = |start| {
         enclosing(Prefix::address(start))
             .take_while(|part| part.bits() == start && part.last_bits() <= last)

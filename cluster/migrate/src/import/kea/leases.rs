@@ -30,6 +30,21 @@ const COLUMNS: [&str; 12] = [
     "subnet_id",
     "user_context",
 ];
+
+// Indexes into `COLUMNS`.
+const ADDRESS: usize = 0;
+const DUID: usize = 1;
+const VALID_LIFETIME: usize = 2;
+const EXPIRE: usize = 3;
+const PREF_LIFETIME: usize = 4;
+const LEASE_TYPE: usize = 5;
+const IAID: usize = 6;
+const PREFIX_LEN: usize = 7;
+const STATE: usize = 8;
+const HWADDR: usize = 9;
+const SUBNET_ID: usize = 10;
+const USER_CONTEXT: usize = 11;
+
 /// How many of the columns a file must have. Older versions of Kea lack some of the others.
 const REQUIRED_LEN: usize = 8;
 /// How many lines and columns are searched for the header.
@@ -40,6 +55,7 @@ pub(in crate::import) fn load_from_config(file: &Path, set: &mut LeaseSet) -> Re
     let root = json::read(file)?;
     let server = server_of(&root)?;
     let dir = Path::new(server.text("data-directory").unwrap_or(DATA_DIR));
+
     let backend = server.get("lease-database");
     match backend.and_then(Database::from_node) {
         Some(database) => load_database(&database, set)?,
@@ -59,6 +75,7 @@ pub(in crate::import) fn load_from_config(file: &Path, set: &mut LeaseSet) -> Re
             load_memfile(&file, &read_memfile_text(&file)?, set)?;
         }
     }
+
     // A configured DUID may differ from the one in the server ID file.
     set.server_duid = match server_id(dir) {
         Some(duid) if server.get("server-id").is_none() => Some(duid),
@@ -80,6 +97,7 @@ pub(in crate::import) fn read_memfile_text(file: &Path) -> Result<String, String
     {
         return read_text(file);
     }
+
     output::eprint(format_args!(
         "warning: {} does not exist, so only its kea-lfc files are imported; the newest leases may be \
          missing",
@@ -97,14 +115,18 @@ pub(in crate::import) fn load_memfile(
     let lfc_file = |suffix: &str| {
         Some(PathBuf::from(format!("{}.{suffix}", file.display()))).filter(|path| path.exists())
     };
-    let earlier = lfc_file("completed")
-        .map_or_else(|| [lfc_file("2"), lfc_file("1")], |all| [Some(all), None]);
+    let earlier = match lfc_file("completed") {
+        Some(all) => [Some(all), None],
+        None => [lfc_file("2"), lfc_file("1")],
+    };
+
     let mut has_header = false;
     for path in earlier.into_iter().flatten() {
         has_header |= load_csv(&path, &read_text(&path)?, set)?;
     }
     set.server_duid = file.parent().and_then(server_id);
     has_header |= file.exists() && load_csv(file, text, set)?;
+
     if !has_header {
         return Err(format!(
             "{}: the file is empty; copy it from the old server again",
@@ -182,6 +204,7 @@ fn load_csv(file: &Path, text: &str, set: &mut LeaseSet) -> Result<bool, String>
             file.display()
         ));
     }
+
     for (number, line) in rows(text).filter(|(_, line)| *line != header.line) {
         let cells: Vec<&str> = cells(line, header.separator).collect();
         let lease = parse_lease(
@@ -212,14 +235,15 @@ fn load_database(database: &Database<'_>, set: &mut LeaseSet) -> Result<(), Stri
     let rows = database.query(&format!(
         "SELECT {}, {}, valid_lifetime, {expire}, pref_lifetime, lease_type, iaid, prefix_len, state, {}, subnet_id, {} FROM lease6", sql.address("lease6"), sql.hex("duid"), sql.hex("hwaddr"), sql.hex_of_text("user_context")
     ))?;
+
     set.start_source(format!("{}, row", database.name()));
     for (number, row) in (1..).zip(rows.lines()) {
         let mut cells = row.split('\t');
         let mut cells = COLUMNS.map(|_| cells.next().unwrap_or_default());
 
-        let context = values::parse_binary(cells[11]).unwrap_or_default();
+        let context = values::parse_binary(cells[USER_CONTEXT]).unwrap_or_default();
         let context = String::from_utf8_lossy(&context);
-        cells[11] = &context;
+        cells[USER_CONTEXT] = &context;
         set.add(number, parse_lease(cells));
     }
     Ok(())
@@ -247,47 +271,54 @@ fn parse_lease(cells: [&str; COLUMNS.len()]) -> Result<Lease, String> {
             .or_else(|_| i32::try_from(number).map(i32::cast_unsigned))
             .map_err(|_| invalid(at))
     };
-    let address = cells[0].parse::<Ipv6Addr>().map_err(|_| invalid(0))?;
-    let (kind, length) = if number(5)? == 2 {
-        (IaKind::Pd, unsigned(7)?)
+
+    let address = cells[ADDRESS]
+        .parse::<Ipv6Addr>()
+        .map_err(|_| invalid(ADDRESS))?;
+    let (kind, length) = if number(LEASE_TYPE)? == 2 {
+        (IaKind::Pd, unsigned(PREFIX_LEN)?)
     } else {
         (IaKind::Na, 128)
     };
-    let valid_secs = unsigned(2)?;
-    let state = match (number(5)?, number(8)?) {
+
+    // The types are 0 for an address, 1 for a temporary address and 2 for a prefix.
+    // The states are 0 for assigned, 1 for declined, 2 for expired, 3 for released and 4 for registered.
+    let valid_secs = unsigned(VALID_LIFETIME)?;
+    let state = match (number(LEASE_TYPE)?, number(STATE)?) {
         // Kea records a deleted lease with a zero valid lifetime.
         _ if valid_secs == 0 => State::Ended,
         (1, 0) | (_, 4) => State::NotLeased,
         (0 | 2, 0) => State::Active,
         (0..=2, 1) => State::Declined,
         (0..=2, 2 | 3) => State::Ended,
-        (0..=2, _) => return Err(invalid(8)),
-        _ => return Err(invalid(5)),
+        (0..=2, _) => return Err(invalid(STATE)),
+        _ => return Err(invalid(LEASE_TYPE)),
     };
 
-    let is_relayed = state == State::Active && relay_info::is_present(cells[11]);
+    let is_relayed = state == State::Active && relay_info::is_present(cells[USER_CONTEXT]);
     let relay = if is_relayed {
-        relay_info::parse(cells[11])
+        relay_info::parse(cells[USER_CONTEXT])
     } else {
         None
     };
+
     Ok(Lease {
         has_unreadable_relay: is_relayed && relay.is_none(),
         relay: relay.map(Box::new),
-        subnet_id: unsigned(10).ok(),
-        prefix: Prefix::new(address.to_bits(), length).map_err(|_| invalid(7))?,
+        subnet_id: unsigned(SUBNET_ID).ok(),
+        prefix: Prefix::new(address.to_bits(), length).map_err(|_| invalid(PREFIX_LEN))?,
         kind,
-        duid: values::parse_binary(cells[1]).ok_or_else(|| invalid(1))?,
-        hardware_address: values::parse_binary(cells[9])
+        duid: values::parse_binary(cells[DUID]).ok_or_else(|| invalid(DUID))?,
+        hardware_address: values::parse_binary(cells[HWADDR])
             .filter(|bytes| bytes.len() == 6)
             .unwrap_or_default(),
-        iaid: unsigned(6)?,
-        preferred_secs: unsigned(4)?,
+        iaid: unsigned(IAID)?,
+        preferred_secs: unsigned(PREF_LIFETIME)?,
         valid_secs,
         ends_unix: if valid_secs == u32::MAX {
             i64::MAX
         } else {
-            number(3)?
+            number(EXPIRE)?
         },
         state,
     })

@@ -30,6 +30,7 @@ impl Lifetimes {
                     .max(1)
             }
         };
+
         for (lifetime, secs) in [
             ("preferred-lifetime", preferred_secs),
             ("valid-lifetime", valid_secs),
@@ -42,6 +43,7 @@ impl Lifetimes {
                 }
             }
         }
+
         let timers_disabled = inherited(scopes, "calculate-tee-times", Node::flag)
             .filter(|(is_calculated, _)| !is_calculated);
         let preferred = f64::from(preferred_secs);
@@ -56,6 +58,7 @@ impl Lifetimes {
                 }
                 return clamp(percent);
             };
+
             let fraction = if secs == 0 {
                 clamp(default)
             } else {
@@ -72,6 +75,7 @@ impl Lifetimes {
             }
             fraction
         };
+
         let t2 = fraction("rebind-timer", "t2-percent", 0.8, 1.0);
         let t1 = fraction("renew-timer", "t1-percent", 0.5, t2);
         if t1 >= t2
@@ -81,6 +85,7 @@ impl Lifetimes {
         {
             timer.mark_changed("T1 is limited to T2, whereas Kea sends 0 if T1 is not below T2");
         }
+
         Self {
             preferred_secs,
             valid_secs,
@@ -159,13 +164,12 @@ pub(super) fn write_bounds(server: &Node, others: &[Lifetimes], table: &mut Tabl
             .filter(|secs| *secs > 0)
             .collect()
     };
-    let (mut preferred, mut valid) = (
-        class_lifetimes("preferred-lifetime"),
-        class_lifetimes("valid-lifetime"),
-    );
+    let mut preferred = class_lifetimes("preferred-lifetime");
+    let mut valid = class_lifetimes("valid-lifetime");
     if preferred.is_empty() && valid.is_empty() {
         return;
     }
+
     preferred.extend(others.iter().map(|other| other.preferred_secs));
     valid.extend(others.iter().map(|other| other.valid_secs));
     draft::write_bounds(&preferred, &valid, table);

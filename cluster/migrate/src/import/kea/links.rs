@@ -27,17 +27,17 @@ pub(super) fn group(server: &Node) -> Vec<Vec<Subnet<'_>>> {
         .iter()
         .map(|subnet| vec![vec![subnet, server]]);
     let shared = server.list("shared-networks").iter().map(|network| {
-        let subnets = network
+        let subnets: Vec<_> = network
             .list("subnet6")
             .iter()
-            .map(|subnet| vec![subnet, network, server]);
-        Some(subnets.collect::<Vec<_>>())
-            .filter(|all| !all.is_empty())
-            .unwrap_or_else(|| {
-                network.mark_unneeded("contains no subnets");
-                Vec::new()
-            })
+            .map(|subnet| vec![subnet, network, server])
+            .collect();
+        if subnets.is_empty() {
+            network.mark_unneeded("contains no subnets");
+        }
+        subnets
     });
+
     let ids: BTreeMap<_, _> = subnet_ids::with_ids(server)
         .into_iter()
         .map(|(id, node)| (std::ptr::from_ref(node), id))
@@ -52,7 +52,9 @@ pub(super) fn group(server: &Node) -> Vec<Vec<Subnet<'_>>> {
         networks.push(subnets);
     }
     networks.sort_by_key(|subnets| subnets.first().map(|subnet| subnet.id));
+
     let mut links: Vec<Vec<Subnet<'_>>> = Vec::new();
+    // For each selector, the link whose class guard lets Kea go on to a later subnet with that selector.
     let mut guarded = BTreeMap::new();
     for subnets in networks {
         let mut selectors: Vec<_> = subnets
@@ -63,6 +65,7 @@ pub(super) fn group(server: &Node) -> Vec<Vec<Subnet<'_>>> {
         if subnets.iter().all(Subnet::has_interface_id) {
             selectors.retain(|(selector, _)| matches!(selector, Selector::InterfaceId(_)));
         }
+
         let earlier = selectors
             .iter()
             .find_map(|(selector, node)| Some((*guarded.get(selector)?, node)));
@@ -73,6 +76,7 @@ pub(super) fn group(server: &Node) -> Vec<Vec<Subnet<'_>>> {
             );
             at
         });
+
         for (selector, _) in selectors {
             guarded.remove(&selector);
             if subnets
@@ -85,6 +89,7 @@ pub(super) fn group(server: &Node) -> Vec<Vec<Subnet<'_>>> {
         links.resize_with(links.len().max(at + 1), Vec::new);
         links[at].extend(subnets);
     }
+
     merge_by_relays(&mut links);
     links.retain(|subnets| !subnets.is_empty());
     links
@@ -94,6 +99,7 @@ pub(super) fn group(server: &Node) -> Vec<Vec<Subnet<'_>>> {
 /// that contains the relay addresses of several links is a transit network and is not merged.
 fn merge_by_relays(links: &mut [Vec<Subnet<'_>>]) {
     let mut selection = LinkSelection::new(links);
+    // For each link, the other links whose relay addresses it contains.
     let mut relayed: BTreeMap<usize, BTreeSet<usize>> = BTreeMap::new();
     for (at, subnets) in links.iter().enumerate() {
         let containing = subnets
@@ -104,6 +110,7 @@ fn merge_by_relays(links: &mut [Vec<Subnet<'_>>]) {
             relayed.entry(other).or_default().insert(at);
         }
     }
+
     for at in 0..links.len() {
         if !links[at]
             .iter()
@@ -111,6 +118,7 @@ fn merge_by_relays(links: &mut [Vec<Subnet<'_>>]) {
         {
             continue;
         }
+
         let is_one_link =
             |other: usize| other != at && relayed.get(&other).is_some_and(|all| all.len() == 1);
         let containing = links[at]
@@ -180,6 +188,7 @@ impl<'k> Conversion<'k> {
         let name = self
             .link_names
             .allocate(&network.map_or_else(|| first.name(), str::to_owned));
+
         // Settings common to all subnets go in the link, and the rest in the pools.
         let is_one_network = subnets
             .iter()
@@ -195,6 +204,7 @@ impl<'k> Conversion<'k> {
             .local_scopes()
             .get(pool_scope_count..)
             .unwrap_or_default();
+
         let mut table = self
             .origins
             .table("[[link]]", first.scopes[first.scopes.len() - 2]);
@@ -213,27 +223,9 @@ impl<'k> Conversion<'k> {
                 .collect(),
             &mut table,
         );
-        let flags = |key| {
-            subnets
-                .iter()
-                .map(|subnet| inherited(&subnet.scopes, key, Node::flag))
-                .collect::<Vec<_>>()
-        };
-        let rapid = flags("rapid-commit");
-        if rapid
-            .iter()
-            .all(|flag| flag.is_some_and(|(is_on, _)| is_on))
-        {
-            table.set("rapid_commit", true);
-        } else {
-            let on = rapid.iter().flatten().filter(|(is_on, _)| *is_on);
-            for (_, scope) in on {
-                scope.mark_key_changed(
-                    "rapid-commit",
-                    format!("disabled on link {name} because not all of its subnets enable it"),
-                );
-            }
-        }
+
+        write_rapid_commit(&name, subnets, &mut table);
+
         if let Some(setting) = self.identifiers.identify_by {
             table.set("identify_by", setting);
         }
@@ -243,6 +235,7 @@ impl<'k> Conversion<'k> {
         if registration::is_enabled(&self.definitions, self.server, subnets) {
             table.set("register_addresses", true);
         }
+
         let classes = self.classes.guard(common);
         if !classes.is_empty() {
             for scope in common {
@@ -253,6 +246,7 @@ impl<'k> Conversion<'k> {
             }
         }
         table.set("classes", classes);
+
         let mut options = self
             .definitions
             .options(&[common, &[self.server]].concat(), common.len());
@@ -267,6 +261,7 @@ impl<'k> Conversion<'k> {
         self.classes.record_tagged(Level::Link, Some(&test), tagged);
         self.classes.record_scope(&test, common, &options);
         self.definitions.write(options, common, &mut table);
+
         let table_index = self.tables.len();
         self.tables.push(table);
         self.tables.extend(names::link_table(subnets));
@@ -277,6 +272,7 @@ impl<'k> Conversion<'k> {
                 is_one_network && first.local_scopes().len() > 1,
             );
         }
+
         // Fixed leases use these lifetimes if the link has no pool of their kind.
         let times = Lifetimes::from_scopes(&first.scopes);
         if times != self.lifetimes {
@@ -284,6 +280,7 @@ impl<'k> Conversion<'k> {
             times.write(["preferred", "valid"], first.scopes[0], &mut table);
             self.tables.push(table);
         }
+
         let lifetimes_differ = subnets
             .iter()
             .any(|subnet| Lifetimes::from_scopes(&subnet.scopes) != times);
@@ -304,11 +301,34 @@ impl<'k> Conversion<'k> {
             self.pools(context, &space.pools);
             self.hosts(context);
         }
+
         let rest = subnets
             .iter()
             .flat_map(|subnet| subnet.local_scopes().last())
             .flat_map(|scope| scope.take_comments());
         self.tables[table_index].comments.extend(rest);
+    }
+}
+
+/// Enables Rapid Commit on a link if all of its subnets enable it.
+fn write_rapid_commit(link: &str, subnets: &[Subnet<'_>], table: &mut Table) {
+    let flags: Vec<_> = subnets
+        .iter()
+        .map(|subnet| inherited(&subnet.scopes, "rapid-commit", Node::flag))
+        .collect();
+    if flags
+        .iter()
+        .all(|flag| flag.is_some_and(|(is_on, _)| is_on))
+    {
+        table.set("rapid_commit", true);
+        return;
+    }
+
+    for (_, scope) in flags.iter().flatten().filter(|(is_on, _)| *is_on) {
+        scope.mark_key_changed(
+            "rapid-commit",
+            format!("disabled on link {link} because not all of its subnets enable it"),
+        );
     }
 }
 

@@ -49,11 +49,13 @@ impl<'k> Membership<'k> {
                 ..spawned
             };
         }
+
         let built_in = built_in(name);
         let source = own.as_deref().unwrap_or_default();
         let used: Vec<_> = members(source)
             .filter_map(|(_, name)| earlier.get(name))
             .collect();
+        // Every second part is outside the quotes.
         let mut words = source
             .split('\'')
             .step_by(2)
@@ -61,6 +63,7 @@ impl<'k> Membership<'k> {
         let needs_lookup = words.any(|word| matches!(word, "known" | "unknown"))
             || members(source).any(|(_, name)| matches!(name, "KNOWN" | "UNKNOWN"))
             || used.iter().any(|class| class.stage == Stage::AfterLookup);
+
         let flags =
             ["only-if-required", "only-in-additional-list"].map(|key| definition?.flag(key));
         let stage = match &built_in {
@@ -70,6 +73,7 @@ impl<'k> Membership<'k> {
             _ if own.is_some() => Stage::Tested,
             _ => Stage::Reserved,
         };
+
         let depends_on_host = matches!(stage, Stage::Reserved | Stage::Known | Stage::AfterLookup)
             || used.iter().any(|class| class.depends_on_host);
         let test = built_in
@@ -77,7 +81,8 @@ impl<'k> Membership<'k> {
             .into_iter()
             .chain(own)
             .reduce(|a, b| format!("{a} or ({b})"));
-        // The even position is for the classes that this one spawns.
+
+        // The position is odd, which leaves the one before it for the classes that this one spawns.
         Self {
             definition,
             stage,
@@ -118,6 +123,7 @@ fn built_in(name: &str) -> Option<(Stage, String)> {
         "KNOWN" | "UNKNOWN" => return Some((Stage::Known, name.to_ascii_lowercase())),
         _ => name.strip_prefix(VENDOR_PREFIX)?,
     };
+
     let has = |index, item| format!("vendor-class[0].data[{index}] == {}", literal(item));
     let mut tests = vec![has(
         if CABLE_ITEMS.contains(&item) {

@@ -70,10 +70,13 @@ pub(super) fn import(settings: &Settings) -> Result<Imported, String> {
     if settings.hosts.is_some() {
         stored_hosts::add(&mut root)?;
     }
+
     let server = server_of(&root)?;
-    let (mut head, mut report) = (Vec::new(), Report::default());
+    let mut head = Vec::new();
+    let mut report = Report::default();
     let first = radius::convert(server, &mut report.notes)
         + &comment(&[root.comments.take(), server.comments.take()].concat());
+
     let identifiers = Identifiers::read(server);
     identifiers.skip_shadowed(server.list("reservations"));
     let mut conversion = Conversion {
@@ -93,17 +96,20 @@ pub(super) fn import(settings: &Settings) -> Result<Imported, String> {
         identifiers,
         global_by_address: hosts::global_by_address(server),
     };
+
     let preference = conversion.definitions.preference(server);
     let links = links::group(server);
     head.extend(conversion.globals(&links));
     let (zones, keys) = ddns::convert(settings, &root, &mut report)?;
     head.extend(zones);
+
     conversion.links(&links);
     let delegations = subnet::Delegations::new(&links);
     conversion.merge_repeated_hosts(links.len(), &delegations);
     conversion.other_global_hosts(links.len(), &delegations);
     report.notes.extend(conversion.notes(&links));
     let relationship = conversion.relationship(settings, preference, &mut report);
+
     let Conversion {
         classes,
         definitions,
@@ -112,12 +118,14 @@ pub(super) fn import(settings: &Settings) -> Result<Imported, String> {
         ..
     } = conversion;
     head.extend(classes.tables(server, &definitions));
+
     let rest = Some(comment(&root.take_comments())).filter(|rest| !rest.is_empty());
     let rest = rest
         .map(|rest| format!("# Other comments from the Kea configuration:\n#\n{rest}"))
         .unwrap_or_default();
     head.append(&mut tables);
     head.push(relationship);
+
     if head
         .iter()
         .filter(|table| table.options.contains_key("vendor_options"))
@@ -127,6 +135,7 @@ pub(super) fn import(settings: &Settings) -> Result<Imported, String> {
     {
         table.set("merge_vendor_options", true);
     }
+
     let (text, hosts) = finish::render(settings, [&first, &rest], head, &origins, &mut report);
     verdicts::collect(server, "", "", &mut report.entries);
     if let node::Json::Map(members) = &root.value {
@@ -147,8 +156,10 @@ pub(super) fn import(settings: &Settings) -> Result<Imported, String> {
 
 impl Conversion<'_> {
     fn globals(&self, links: &[Vec<subnet::Subnet<'_>>]) -> [Table; 4] {
-        let [mut server, mut lifetimes, mut options] =
-            ["[server]", "[lifetimes]", "[options]"].map(Table::new);
+        let mut server = Table::new("[server]");
+        let mut lifetimes = Table::new("[lifetimes]");
+        let mut options = Table::new("[options]");
+
         let key = "relay-supplied-options";
         let code = |text: &&str| {
             let code = text
@@ -174,6 +185,7 @@ impl Conversion<'_> {
                     format!("relays cannot supply options {reserved:?}, which are reserved by the protocol"),
                 );
             }
+
             let codes: BTreeSet<u32> = codes
                 .into_iter()
                 .chain([ERP_LOCAL_DOMAIN])
@@ -185,6 +197,7 @@ impl Conversion<'_> {
                 self.server.comments_of(key),
             );
         }
+
         self.lifetimes
             .write(["preferred", "valid"], self.server, &mut lifetimes);
         let subnet_lifetimes = links
@@ -196,6 +209,7 @@ impl Conversion<'_> {
             &Vec::from_iter(subnet_lifetimes.chain([self.lifetimes])),
             &mut lifetimes,
         );
+
         self.definitions.write(
             self.definitions.options(&[self.server], 1),
             &[self.server],
@@ -248,12 +262,14 @@ impl Conversion<'_> {
             }
             None => self.server.get("server-id").and_then(server_duid),
         };
+
         if duid.is_none() {
             report.notes.push(finish::missing_duid_note(
                 "Kea",
                 "/var/lib/kea/kea-dhcp6-serverid",
             ));
         }
+
         let mut table = finish::relationship("kea", settings, pools, preference, duid.as_deref());
         table.comments = self.server.comments_of("server-id");
         table
@@ -267,12 +283,12 @@ fn server_duid(node: &Node) -> Option<Vec<u8>> {
             .filter(|number| *number > 0)
             .map(u32::to_be_bytes)
     };
-    let (hardware, time, enterprise) = (
-        number("htype").unwrap_or([0, 0, 0, 1]),
-        number("time"),
-        number("enterprise-id"),
-    );
+    let hardware = number("htype").unwrap_or([0, 0, 0, 1]);
+    let time = number("time");
+    let enterprise = number("enterprise-id");
+    // This has no effect here, but must not be reported as unknown.
     node.flag("persist");
+
     let head = match node.text("type") {
         Some("LLT") => time.map(|time| [&[0, 1], &hardware[2..], &time].concat()),
         Some("EN") => Some([&[0, 2][..], &enterprise.unwrap_or(2495u32.to_be_bytes())].concat()),

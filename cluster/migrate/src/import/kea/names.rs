@@ -30,6 +30,7 @@ impl<'k> NameSettings<'k> {
             }
             is_valid
         });
+
         let mode = setting(scopes, "ddns-replace-client-name");
         if let Some(("always" | "when-not-present", node)) = mode {
             node.mark_changed("a client receives a name only if it sends the Client FQDN option");
@@ -44,14 +45,23 @@ impl<'k> NameSettings<'k> {
                 );
             }
         }
+
         let suffix =
             setting(scopes, "ddns-qualifying-suffix").filter(|(suffix, _)| !suffix.is_empty());
         let domain = suffix.and_then(|(suffix, node)| {
-node.mark_changed("unlike in Kea, the suffix is also appended to a fully qualified name with a single label, and \
-                 replaces any other domain in a client's name if the server updates its AAAA record");
-if suffix.contains(char::is_uppercase) { node.mark_changed("names that already end in the suffix are recognised regardless of case"); }
-corrected(suffix.trim_matches('.'), node)
-});
+            node.mark_changed(
+                "unlike in Kea, the suffix is also appended to a fully qualified name with a single \
+                 label, and replaces any other domain in a client's name if the server updates its \
+                 AAAA record",
+            );
+            if suffix.contains(char::is_uppercase) {
+                node.mark_changed(
+                    "names that already end in the suffix are recognised regardless of case",
+                );
+            }
+            corrected(suffix.trim_matches('.'), node)
+        });
+
         Self {
             domain,
             prefix: prefix.map_or("myhost", |(prefix, _)| prefix),
@@ -102,27 +112,24 @@ fn rule<'k>(scopes: &Scopes<'k>) -> Option<&'k str> {
     const KEY: &str = "hostname-expr";
     let hook = scopes.last()?.hook("ddns_tuning")?;
     hook.mark_converted();
+
     let context = scopes[0].get("subnet").and(scopes[0].get("user-context"));
     let own = context
         .and_then(|context| context.get("ddns-tuning"))
         .filter(|own| own.get(KEY).is_some());
-    if let (
-        Some(
-            context @ Node {
-                value: Json::Map(members),
-                ..
-            },
-        ),
-        Some(_),
-    ) = (context, own)
+    if own.is_some()
+        && let Some(context) = context
+        && let Json::Map(members) = &context.value
     {
         context.mark_converted();
         for (_, other) in members.iter().filter(|(key, _)| key != "ddns-tuning") {
             other.mark_unneeded("not used by the server");
         }
     }
+
     let holder = own.or(hook.get("parameters"))?;
-    let (text, node) = (holder.text(KEY)?, holder.get(KEY)?);
+    let text = holder.text(KEY)?;
+    let node = holder.get(KEY)?;
     ValueExpression::parse(text, &[]).map_or_else(|error| node.refuse(error.to_string()), Some)?;
     node.mark_changed(
         "converted to `rule`; unlike in Kea, a reservation's `hostname` takes precedence",
@@ -154,6 +161,7 @@ fn corrected(name: &str, node: &Node) -> Option<String> {
 pub(super) fn hostname(host: &Node, scopes: &Scopes<'_>) -> Option<String> {
     let node = host.get("hostname")?;
     let name = corrected(host.text("hostname")?, node)?;
+
     let is_global = scopes.len() == 1;
     if is_global {
         // The frontend appends the domain of the client's link.
@@ -162,6 +170,7 @@ pub(super) fn hostname(host: &Node, scopes: &Scopes<'_>) -> Option<String> {
         }
         node.mark_changed("a subnet's `ddns-qualifying-suffix` is not appended to this name");
     }
+
     let is_missing = |domain: &String| {
         !format!(".{}", name.trim_end_matches('.')).ends_with(&format!(".{domain}"))
     };

@@ -68,6 +68,7 @@ impl Node {
         } else {
             None
         };
+
         self.add_verdict(if found.is_some() {
             Verdict::Converted
         } else if matches!(self.value, Json::Bytes(_)) {
@@ -158,7 +159,9 @@ impl Node {
 
     /// Marks the parameter under `key` as skipped, if present.
     pub(super) fn mark_key_skipped(&self, key: &str, reason: impl Into<String>) {
-        self.get(key).and_then(|node| node.refuse::<()>(reason));
+        if let Some(node) = self.get(key) {
+            node.mark_skipped(reason);
+        }
     }
 
     /// Marks the parameter under `key` as not needed, if present.

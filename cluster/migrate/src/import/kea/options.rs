@@ -20,12 +20,46 @@ const NTP_SERVER: u16 = 56;
 /// Maximum number of entries in one list.
 const ENTRIES_MAX: usize = 1024;
 
-/// An option's identity for overriding: its code, enterprise number and vendor suboption.
-pub(super) type OptionKey = (u16, Option<u32>, Option<u16>);
+/// An option's identity for overriding.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct OptionKey {
+    pub(super) code: u16,
+    pub(super) enterprise: Option<u32>,
+    /// The code of a vendor's suboption.
+    suboption: Option<u16>,
+}
+
+impl OptionKey {
+    /// A whole option, regardless of enterprise.
+    pub(super) fn of_code(code: u16) -> Self {
+        Self {
+            code,
+            enterprise: None,
+            suboption: None,
+        }
+    }
+
+    /// One of a vendor's suboptions.
+    pub(super) fn of_vendor(enterprise: u32, suboption: u16) -> Self {
+        Self {
+            code: VENDOR_OPTS,
+            enterprise: Some(enterprise),
+            suboption: Some(suboption),
+        }
+    }
+
+    pub(super) fn path(self) -> OptionPath {
+        OptionPath {
+            code: self.code.into(),
+            enterprise: self.enterprise,
+            sub_option: self.suboption.map(u32::from),
+        }
+    }
+}
 
 /// The keys of the settings that override this one. Only `never-send` applies to a code regardless of enterprise.
 pub(super) fn overriding(key: OptionKey) -> BTreeSet<OptionKey> {
-    [key, (key.0, None, None)].into()
+    [key, OptionKey::of_code(key.code)].into()
 }
 
 /// An option or vendor suboption in one scope.
@@ -80,6 +114,7 @@ impl<'k> Definitions<'k> {
         {
             return Vec::new();
         }
+
         let entries: Vec<Vec<Entry<'k>>> = scopes.iter().map(|scope| self.entries(scope)).collect();
         let keys = |has_flag: fn(&&Entry<'k>) -> bool| -> BTreeSet<OptionKey> {
             entries
@@ -89,10 +124,9 @@ impl<'k> Definitions<'k> {
                 .filter_map(Entry::key)
                 .collect()
         };
-        let (forced, cancelled) = (
-            keys(|entry| entry.is_forced),
-            keys(|entry| entry.is_cancelled),
-        );
+        let forced = keys(|entry| entry.is_forced);
+        let cancelled = keys(|entry| entry.is_cancelled);
+
         let mut settings: Vec<Setting<'k>> = Vec::new();
         for entries in &entries[..own] {
             let inner: BTreeSet<_> = settings
@@ -112,6 +146,7 @@ impl<'k> Definitions<'k> {
                     && (setting.data.is_none() || overriding(setting.key).is_disjoint(&cancelled))
             }));
         }
+
         for setting in settings.iter_mut() {
             setting.is_forced = forced.contains(&setting.key);
         }
@@ -125,39 +160,39 @@ impl<'k> Definitions<'k> {
         scopes: &Scopes<'k>,
         table: &mut Table,
     ) {
-        let (mut all, mut vendors) = (DhcpOptions::default(), BTreeMap::<_, DhcpOption>::new());
-        settings.sort_by_key(|setting| setting.key.2);
+        let mut all = DhcpOptions::default();
+        // All suboptions of one vendor go into a single option.
+        let mut vendors = BTreeMap::<_, DhcpOption>::new();
+        settings.sort_by_key(|setting| setting.key.suboption);
         for Setting {
-            key: (code, enterprise, suboption),
+            key,
             data,
             is_forced: forced,
             ..
         } in settings
         {
             let Some(data) = data else {
-                all.unset.push(OptionPath {
-                    code: code.into(),
-                    enterprise,
-                    sub_option: suboption.map(u32::from),
-                });
+                all.unset.push(key.path());
                 continue;
             };
+
             let option = DhcpOption {
-                code: code.into(),
+                code: key.code.into(),
                 data,
                 forced,
             };
-            if code != VENDOR_OPTS {
+            if key.code != VENDOR_OPTS {
                 all.options.push(option);
-            } else if let Some(earlier) = vendors.get_mut(&enterprise) {
+            } else if let Some(earlier) = vendors.get_mut(&key.enterprise) {
                 earlier
                     .data
                     .extend(option.data.iter().skip(size_of::<u32>()));
                 earlier.forced |= forced;
             } else {
-                vendors.insert(enterprise, option);
+                vendors.insert(key.enterprise, option);
             }
         }
+
         all.options.extend(vendors.into_values());
         table.options = options_table(&self.dictionary, &all);
         table.option_comments = scopes
@@ -210,6 +245,7 @@ impl<'k> Definitions<'k> {
                 definition.code, reserved.description
             ));
         }
+
         if node.flag("never-send") == Some(true) {
             // These have no effect, but must not be reported as unknown.
             let _ = (
@@ -255,6 +291,7 @@ impl<'k> Definitions<'k> {
                 "more values than the option type allows; the extra values are ignored, as in Kea",
             );
         }
+
         Some(Entry {
             node,
             space,
@@ -272,7 +309,7 @@ impl<'k> Definitions<'k> {
             let &Entry {
                 node, is_forced, ..
             } = entry;
-            let Some(key @ (code, ..)) = entry.key() else {
+            let Some(key) = entry.key() else {
                 if !entries
                     .iter()
                     .any(|outer| outer.definition.encapsulates == Some(entry.space))
@@ -284,6 +321,8 @@ impl<'k> Definitions<'k> {
                 }
                 continue;
             };
+
+            let code = key.code;
             if code == PREFERENCE {
                 if node.verdict().is_none() {
                     node.mark_skipped(
@@ -303,46 +342,27 @@ impl<'k> Definitions<'k> {
                 });
                 continue;
             }
+
             if code == INFO_REFRESH_TIME && is_forced {
                 node.mark_key_changed(
                     "always-send",
                     "the option is sent only in response to an Information-request",
                 );
             }
-            let budget = &mut (DATA_LEN_MAX + 1);
-            let instances = match key {
-                (_, Some(vendor), Some(_)) => {
-                    node.mark_changed(if is_forced { "all of this vendor's options are sent, even to clients that do not identify the vendor" } else { "sent if the client requests option 17, whereas Kea uses the vendor's own option request" });
-                    vec![
-                        [
-                            vendor.to_be_bytes().to_vec(),
-                            encode_tlv(entry, entries, budget),
-                        ]
-                        .concat(),
-                    ]
-                }
-                // RFC 5908 allows one server per option.
-                (NTP_SERVER, ..) if entry.data.is_empty() => {
-                    encode_suboptions(entry, entries, budget)
-                }
-                _ => vec![
-                    [
-                        entry.data.clone(),
-                        encode_suboptions(entry, entries, budget).concat(),
-                    ]
-                    .concat(),
-                ],
-            };
+
+            let instances = encode_instances(key, entry, entries);
+
             if settings
                 .iter()
                 .any(|other| other.key == key && other.tags == entry.tags)
             {
-                if key.1.is_some() || !self.dictionary.is_repeatable(code) {
+                if key.enterprise.is_some() || !self.dictionary.is_repeatable(code) {
                     node.mark_skipped("duplicate option in this list");
                     continue;
                 }
                 node.mark_changed("all instances of the option are sent, whereas Kea sends one");
             }
+
             for data in instances {
                 let checked = self.dictionary.check(code.into(), &data);
                 if let Err(error) =
@@ -369,9 +389,38 @@ impl Entry<'_> {
     fn key(&self) -> Option<OptionKey> {
         let code = self.definition.code;
         if self.space == DHCP6_SPACE {
-            return Some((code, enterprise_of(code, &self.data), None));
+            return Some(OptionKey {
+                code,
+                enterprise: enterprise_of(code, &self.data),
+                suboption: None,
+            });
         }
-        Some((VENDOR_OPTS, Some(enterprise(self.space)?), Some(code)))
+        Some(OptionKey::of_vendor(enterprise(self.space)?, code))
+    }
+}
+
+/// The data of each instance of the option that `entry` sets. Its suboptions are among `entries`.
+fn encode_instances(key: OptionKey, entry: &Entry<'_>, entries: &[Entry<'_>]) -> Vec<Vec<u8>> {
+    let budget = &mut (DATA_LEN_MAX + 1);
+
+    if let Some(vendor) = key.enterprise
+        && key.suboption.is_some()
+    {
+        entry.node.mark_changed(if entry.is_forced {
+            "all of this vendor's options are sent, even to clients that do not identify the vendor"
+        } else {
+            "sent if the client requests option 17, whereas Kea uses the vendor's own option request"
+        });
+        let suboption = encode_tlv(entry, entries, budget);
+        return vec![[vendor.to_be_bytes().to_vec(), suboption].concat()];
+    }
+
+    let suboptions = encode_suboptions(entry, entries, budget);
+    if key.code == NTP_SERVER && entry.data.is_empty() {
+        // RFC 5908 allows one server per option.
+        suboptions
+    } else {
+        vec![[entry.data.clone(), suboptions.concat()].concat()]
     }
 }
 

@@ -33,10 +33,13 @@ impl<'k> Conversion<'k> {
         }: SubnetContext<'_, 'k>,
         ranges: &[PoolRange<'k>],
     ) {
-        let (node, lifetimes) = (subnet.scopes[0], Lifetimes::from_scopes(&subnet.scopes));
+        let node = subnet.scopes[0];
+        let lifetimes = Lifetimes::from_scopes(&subnet.scopes);
+
         // Record verdicts on the subnet's parameters even if no pool or host inherits them.
         self.definitions.options(&subnet.scopes, inherited_len);
         self.classes.guard(&subnet.scopes[..inherited_len]);
+
         let allocators = ["allocator", "pd-allocator"]
             .map(|key| inherited(&subnet.scopes, key, Node::text).map(|(name, _)| name));
         let cache_threshold = lifetimes.cache_threshold(&subnet.scopes);
@@ -45,13 +48,16 @@ impl<'k> Conversion<'k> {
             .number("decline-probation-period")
             .filter(|secs| *secs != DEFAULT_QUARANTINE_SECS);
         let affinity = self.affinity();
-        let (mut with_options, mut others) = (Vec::new(), Vec::new());
+
+        let mut with_options = Vec::new();
+        let mut others = Vec::new();
         for range in ranges {
             let pool = range.node;
             let (list, source, key, allocator) = match range.delegated_length {
                 None => ("pools", "pool", "addresses", allocators[0]),
                 Some(_) => ("pd-pools", "prefix", "prefixes", allocators[1]),
             };
+
             let name = self
                 .pool_names
                 .allocate(&format!("{}-{key}", subnet.name()));
@@ -64,13 +70,13 @@ impl<'k> Conversion<'k> {
             table.set("name", name.as_str());
             table.set("link", link);
             table.set_with_comments(key, range.text(), pool.comments_of(source));
-            if let Some(Err(reason)) = range
-                .delegated_length
-                .map(|length| write_delegation(pool, length, &mut table))
+            if let Some(length) = range.delegated_length
+                && let Err(reason) = write_delegation(pool, length, &mut table)
             {
                 pool.mark_skipped(reason);
                 continue;
             }
+
             if lifetimes_differ {
                 lifetimes.write(["preferred_lifetime", "valid_lifetime"], node, &mut table);
             }
@@ -86,6 +92,7 @@ impl<'k> Conversion<'k> {
             if let Some(secs) = affinity {
                 table.set("affinity", lifetime(secs));
             }
+
             let scopes = [&[pool], &subnet.scopes[..]].concat();
             let own = &scopes[..=inherited_len];
             self.pools.push(name.clone());
@@ -97,12 +104,14 @@ impl<'k> Conversion<'k> {
             self.classes.record_scope(&test, own, &options);
             self.definitions.write(options, own, &mut table);
             table.comments.extend(pool.take_comments());
+
             if pool.list("option-data").is_empty() {
                 others.push(table)
             } else {
                 with_options.push(table)
             }
         }
+
         for scope in subnet.scopes[..inherited_len]
             .iter()
             .filter(|scope| !scope.list("option-data").is_empty())
@@ -115,6 +124,7 @@ impl<'k> Conversion<'k> {
                 );
             }
         }
+
         // The first pool in the file wins, so a pool's own options must precede copies of the subnet's.
         self.tables.extend(with_options.into_iter().chain(others));
     }

@@ -51,6 +51,7 @@ pub(super) fn convert(server: &Node, notes: &mut Vec<String>) -> String {
     let (Some(hook), Some(parameters)) = (server.hook("radius"), parameters(server)) else {
         return String::new();
     };
+
     hook.mark_converted();
     for (key, reason) in UNNEEDED {
         parameters.mark_key_unneeded(key, reason);
@@ -72,6 +73,7 @@ pub(super) fn convert(server: &Node, notes: &mut Vec<String>) -> String {
             "set NAS-Port in `attributes`, with ifelse() and link()",
         );
     }
+
     let mut lines = Vec::new();
     for (key, header, port) in [
         ("access", "[[lookup]]", 1812),
@@ -84,6 +86,7 @@ pub(super) fn convert(server: &Node, notes: &mut Vec<String>) -> String {
             service.mark_unneeded("unused in Kea, because it has no servers");
             continue;
         }
+
         service.mark_key_unneeded(
             "max-pending-requests",
             "pending requests are always limited",
@@ -99,6 +102,7 @@ pub(super) fn convert(server: &Node, notes: &mut Vec<String>) -> String {
             .number("timeout")
             .map(|secs| format!("timeout = \"{}s\"", secs.clamp(1, 60)));
         parameters.mark_key_unneeded("retries", "a request is sent three times within `timeout`");
+
         lines.extend([
             header.to_owned(),
             format!("name = \"{NAME}\""),
@@ -112,9 +116,11 @@ pub(super) fn convert(server: &Node, notes: &mut Vec<String>) -> String {
         lines.extend(timeout);
         lines.extend(attributes(service, parameters));
     }
+
     if lines.is_empty() {
         return String::new();
     }
+
     notes.push(
         "before you apply the network file, copy the RADIUS settings at its top to every store node's file. The RADIUS \
          server must accept the store nodes as clients, and send Message-Authenticator. Unlike in Kea, a rejected client gets no response, \
@@ -157,13 +163,14 @@ fn mac_expression(parameters: &Node) -> &'static str {
 }
 
 fn user_name(server: &Node, parameters: &Node) -> String {
-    let [drops_zeros, is_text] =
-        ["client-id-pop0", "client-id-printable"].map(|key| parameters.flag(key) == Some(true));
+    let drops_zeros = parameters.flag("client-id-pop0") == Some(true);
+    let is_text = parameters.flag("client-id-printable") == Some(true);
     let flex = server
         .hook("flex_id")
         .and_then(|hook| hook.get("parameters"));
     let line = flex.and_then(|flex| flex.text("identifier-expression"));
     let replaces_duid = flex.is_some_and(|flex| flex.flag("replace-client-id") == Some(true));
+
     let name = match (parameters.text("identifier-type6").unwrap_or("duid"), line) {
         ("hw-address", _) => mac_expression(parameters).to_owned(),
         ("duid", Some(line)) if replaces_duid && is_text => {
@@ -191,6 +198,7 @@ fn user_name(server: &Node, parameters: &Node) -> String {
             "duid".to_owned()
         }
     };
+
     if let Err(error) = ValueExpression::parse(&name, &[]) {
         parameters.mark_skipped(format!("correct `user_name` by hand: {error}"));
     }
@@ -212,6 +220,7 @@ fn attributes(service: &Node, parameters: &Node) -> Vec<String> {
             Err(reason) => node.mark_skipped(reason),
         }
     }
+
     let line = |(name, value)| match value {
         AttributeValue::Text(text) => format!("attributes.\"{name}\" = {}", Value::from(text)),
         AttributeValue::Integer(number) => format!("attributes.\"{name}\" = {number}"),
@@ -233,10 +242,9 @@ fn attribute(node: &Node) -> Result<Attribute, String> {
         (_, Some(name)) | (Some(name), _) => name,
         (None, None) => return Err("missing `name` or `type`".to_owned()),
     };
-    let (data, raw) = (
-        node.text("data"),
-        node.text("raw").and_then(values::parse_binary),
-    );
+
+    let data = node.text("data");
+    let raw = node.text("raw").and_then(values::parse_binary);
     let value = match (node.text("expr"), data, raw) {
         (Some(expression), ..) => AttributeValue::Expression(expression.to_owned()),
         _ if name == "User-Password" => {
@@ -258,5 +266,6 @@ fn attribute(node: &Node) -> Result<Attribute, String> {
         (.., Some(bytes)) => AttributeValue::Text(format_bytes(&bytes)),
         (None, None, None) => return Err("missing `data`, `raw` or `expr`".to_owned()),
     };
+
     Attribute::new(name, value).map_err(|why| format!("{name}: {why}"))
 }

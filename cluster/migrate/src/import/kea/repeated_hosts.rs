@@ -38,6 +38,8 @@ impl<'k> Conversion<'k> {
                 self.merge_across_links(key, &hosts, delegations);
             }
         }
+
+        // `merge` leaves the tables of merged hosts without a header.
         self.tables.retain(|table| !table.header.is_empty());
     }
 

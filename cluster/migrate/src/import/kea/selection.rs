@@ -24,11 +24,14 @@ pub(super) struct LinkSelection<'k> {
 
 impl<'k> LinkSelection<'k> {
     pub(super) fn new(links: &[Vec<Subnet<'k>>]) -> Self {
-        let (mut selection, mut all) = (Self::default(), Vec::new());
+        let mut selection = Self::default();
+        let mut all = Vec::new();
         for (at, subnets) in links.iter().enumerate() {
             selection.add(at, subnets);
             all.extend(subnets.iter().map(|subnet| (at, subnet)));
         }
+
+        // As in Kea, a selector belongs to the subnet with the lowest ID.
         all.sort_by_key(|(_, subnet)| subnet.id);
         for (at, subnet) in all {
             for (selector, _) in &subnet.selectors {
@@ -124,6 +127,7 @@ impl<'k> LinkSelection<'k> {
             };
             node.mark_changed(description);
         }
+
         table.set_with_comments(
             "prefixes",
             Vec::from_iter(
@@ -136,6 +140,7 @@ impl<'k> LinkSelection<'k> {
                 .flat_map(|s| s.scopes[0].comments_of("subnet"))
                 .collect(),
         );
+
         let rules = rules
             .into_iter()
             .map(|(key, value)| toml::Table::from_iter([(key.to_owned(), value.into())]));

@@ -27,10 +27,9 @@ pub(super) fn add(root: &mut Node) -> Result<(), String> {
         let Some(database) = Database::from_node(node) else {
             continue;
         };
-        let (name, hosts) = (
-            Rc::from(format!("{}, host_id", database.name())),
-            read(&database)?,
-        );
+
+        let name = Rc::from(format!("{}, host_id", database.name()));
+        let hosts = read(&database)?;
         node.mark_changed(format!(
             "read {} DHCPv6 host reservations for the CSV file",
             hosts.len()
@@ -42,12 +41,14 @@ pub(super) fn add(root: &mut Node) -> Result<(), String> {
                 .push(to_node(host, &name, id));
         }
     }
+
     let targets = subnet_ids::with_ids(server)
         .into_iter()
         .chain([(0, server)]);
     let mut targets: BTreeMap<*const Node, Vec<Node>> = targets
         .filter_map(|(id, node)| Some((std::ptr::from_ref(node), by_subnet.remove(&id)?)))
         .collect();
+
     // Hosts of an unknown subnet are attached globally and marked as skipped.
     for (id, hosts) in by_subnet {
         for host in hosts.iter() {
@@ -58,6 +59,7 @@ pub(super) fn add(root: &mut Node) -> Result<(), String> {
             .or_default()
             .extend(hosts);
     }
+
     insert_hosts(root, &mut targets);
     Ok(())
 }
@@ -77,6 +79,7 @@ fn insert_hosts(node: &mut Node, targets: &mut BTreeMap<*const Node, Vec<Node>>)
             for (_, member) in members.iter_mut() {
                 insert_hosts(member, targets);
             }
+
             let Some(hosts) = hosts else { return };
             if !members.iter().any(|(key, _)| key == "reservations") {
                 members.push(("reservations".to_owned(), list));
@@ -148,6 +151,7 @@ fn read(database: &Database<'_>) -> Result<BTreeMap<usize, (u32, Value)>, String
             selected
         })
     };
+
     let host_rows = database.query(&format!(
         "SELECT host_id, dhcp6_subnet_id, dhcp_identifier_type, {}, {}, {} FROM hosts WHERE dhcp6_subnet_id IS NOT NULL",
         sql.hex("dhcp_identifier"),
@@ -170,14 +174,20 @@ fn read(database: &Database<'_>) -> Result<BTreeMap<usize, (u32, Value)>, String
         sql.hex_of_text("space"),
         flag("persistent"),
         optional_column("dhcp6_options", "cancelled", flag("cancelled"))?,
-optional_column("dhcp6_options", "client_classes", sql.hex_of_text("client_classes"))?,
+        optional_column(
+            "dhcp6_options",
+            "client_classes",
+            sql.hex_of_text("client_classes")
+        )?,
     ))?;
+
     let mut hosts = BTreeMap::new();
     for row in host_rows.lines() {
         let [id, subnet, kind, identifier, name, classes] = row.split('\t').collect::<Vec<_>>()[..]
         else {
             continue;
         };
+
         let kind = kind
             .parse()
             .ok()
@@ -191,6 +201,7 @@ optional_column("dhcp6_options", "client_classes", sql.hex_of_text("client_class
         {
             push(&mut host, "client-classes", class.into());
         }
+
         // The PostgreSQL column is signed in older schemas.
         let subnet = subnet
             .parse()
@@ -201,6 +212,8 @@ optional_column("dhcp6_options", "client_classes", sql.hex_of_text("client_class
                 .zip(subnet.ok().map(|subnet| (subnet, host))),
         );
     }
+
+    // Rows of the two tables differ in their number of cells.
     for row in reserved.lines().chain(options.lines()) {
         let cells: Vec<&str> = row.split('\t').collect();
         let Some((_, host)) = cells[0].parse().ok().and_then(|id| hosts.get_mut(&id)) else {

@@ -89,6 +89,7 @@ fn selectors<'k>(scopes: &Scopes<'k>) -> Vec<(Selector<'k>, &'k Node)> {
         };
         (!found.is_empty()).then(|| found.into_iter().map(move |selector| (selector, node)))
     };
+
     let keys = ["interface", "interface-id", "relay"].into_iter();
     keys.filter_map(|key| inherited(scopes, key, read))
         .flat_map(|(found, _)| found)
@@ -117,7 +118,9 @@ pub(super) fn delegated_in(subnet: &Node) -> impl Iterator<Item = Prefix> {
 }
 
 pub(super) fn read_prefix(pool: &Node, address: &str, length: &str) -> Option<Prefix> {
-    let (address, length) = (pool.text(address), pool.number(length));
+    // Read both before either can fail, so that both are marked as converted.
+    let address = pool.text(address);
+    let length = pool.number(length);
     Prefix::containing(address?.trim().parse::<Ipv6Addr>().ok()?.to_bits(), length?).ok()
 }
 

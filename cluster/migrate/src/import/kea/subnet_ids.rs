@@ -19,20 +19,17 @@ pub(super) fn with_ids(server: &Node) -> Vec<(u32, &Node)> {
         .list("shared-networks")
         .iter()
         .flat_map(|network| network.list("subnet6"));
+
     let mut auto_ids = 1..;
-    let number = |subnet: &Node| {
-        subnet
+    let mut all = Vec::new();
+    for subnet in shared.chain(server.list("subnet6")) {
+        let id = subnet
             .number("id")
             .filter(|id| *id > 0)
-            .or_else(|| auto_ids.next())
-            .unwrap_or(0)
-    };
-    let all: Vec<&Node> = shared.chain(server.list("subnet6")).collect();
-    all.iter()
-        .copied()
-        .map(number)
-        .zip(all.iter().copied())
-        .collect()
+            .or_else(|| auto_ids.next());
+        all.push((id.unwrap_or(0), subnet));
+    }
+    all
 }
 
 /// The parts of a Kea configuration that an export needs.
@@ -55,6 +52,7 @@ impl Subnets {
             .get("lease-database")
             .and_then(Database::from_node)
             .map(|database| database.dialect);
+
         let mut subnets = Self {
             on_link: BTreeMap::new(),
             delegated: BTreeMap::new(),
@@ -92,6 +90,7 @@ impl Subnets {
         let ids: BTreeSet<u32> = prefixes
             .filter_map(|prefix| self.id_for_address(prefix))
             .collect();
+
         let named = || {
             link.name
                 .strip_prefix("subnet-")?

@@ -135,12 +135,14 @@ pub(super) fn collect(node: &Node, key: &str, path: &str, entries: &mut Vec<Entr
             verdict,
         });
     };
+
     let is_only_comment = matches!(&node.value, Json::Map(members) if members.iter().all(|(key, _)| key == "comment"));
     let verdict = node.verdict().or_else(|| match &node.value {
         Json::List(items) if items.is_empty() => Some(Verdict::Converted),
         _ if is_only_comment || is_default(node, key) => Some(Verdict::Converted),
         _ => omission(node, key),
     });
+
     let children: Vec<(&str, String, &Node)> = match &node.value {
         _ if is_only_comment || verdict.as_ref().is_some_and(Verdict::is_omitted) => Vec::new(),
         Json::Map(members) => {
@@ -157,6 +159,7 @@ pub(super) fn collect(node: &Node, key: &str, path: &str, entries: &mut Vec<Entr
             .collect(),
         _ => Vec::new(),
     };
+
     match verdict {
         Some(Verdict::Converted) | None if !children.is_empty() => {}
         Some(verdict) => add(verdict),
@@ -190,6 +193,7 @@ fn omission(node: &Node, key: &str) -> Option<Verdict> {
             Verdict::Unneeded(instead.into())
         });
     }
+
     let matches_key = |name: &str| {
         name.strip_suffix('*')
             .map_or(name == key, |prefix| key.starts_with(prefix))

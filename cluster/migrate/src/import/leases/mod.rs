@@ -79,6 +79,7 @@ pub(super) fn server_duid(text: &str) -> Result<Duid, String> {
         return parse_duid(text)
             .map_err(|reason| format!("neither an existing file nor a valid DUID: {reason}"));
     }
+
     parse_duid(&read_text(Path::new(text))?).or_else(|_| {
         let duid = read_leases(Path::new(text), false)
             .ok()
@@ -93,6 +94,7 @@ pub(super) fn server_duid(text: &str) -> Result<Duid, String> {
 pub(super) fn run(arguments: &Arguments) -> Result<(), Failure> {
     let access = arguments.store.access()?.wait_for_start().sticky();
     arguments.store.print_context();
+
     let set = read_leases(&arguments.file, true)
         .map_err(|reason| Failure::new(ExitKind::Configuration, reason))?;
     if set.leases.is_empty() && set.error_count == 0 {
@@ -126,14 +128,8 @@ fn warn_of_unreadable_relays(set: &LeaseSet) {
     }
 }
 
-async fn send(
-    arguments: &Arguments,
-    access: &StoreAccess,
-    set: &LeaseSet,
-) -> Result<Summary, Failure> {
-    let network = access
-        .call(async |mut store| store.show_network(v1::ShowNetworkRequest::default()).await)
-        .await?;
+/// Warns if the network lacks a setting that the clients of these leases need.
+fn warn_of_missing_settings(network: &v1::Network, set: &LeaseSet) {
     let is_ours = |duid: &&Vec<u8>| {
         network
             .relationships
@@ -147,6 +143,7 @@ async fn send(
             hex(duid)
         ));
     }
+
     let is_by_line = |(_, lease): &(_, Lease)| {
         lease.duid.starts_with(&PSEUDO_DUID_TYPE) && lease.duid.iter().any(|byte| *byte != 0)
     };
@@ -158,7 +155,19 @@ async fn send(
              be renumbered unless you set `identify_by` on their links",
         );
     }
-    let (dry_run, replace) = (arguments.dry_run, arguments.replace);
+}
+
+async fn send(
+    arguments: &Arguments,
+    access: &StoreAccess,
+    set: &LeaseSet,
+) -> Result<Summary, Failure> {
+    let network = access
+        .call(async |mut store| store.show_network(v1::ShowNetworkRequest::default()).await)
+        .await?;
+    warn_of_missing_settings(&network, set);
+
+    let dry_run = arguments.dry_run;
     let mut summary = Summary {
         sources: set.sources.clone(),
         dry_run,
@@ -171,12 +180,14 @@ async fn send(
         reason: reason.clone(),
     };
     summary.refused.extend(set.errors.iter().map(to_refusal));
+
     let bar = ProgressBar::new(set.leases.len() as u64).with_finish(ProgressFinish::AndClear);
     let mut all = set.leases.values().inspect(|_| bar.inc(1));
     // The last chunk is never full, and may be empty. This signals the store to record the import.
     loop {
         let now = jiff::Timestamp::now().as_second();
-        let (mut leases, mut origins) = (Vec::new(), Vec::new());
+        let mut leases = Vec::new();
+        let mut origins = Vec::new();
         let mut relay_bytes = 0;
         while leases.len() < HOSTS_PER_COMMAND
             && relay_bytes < RELAY_BYTES_MAX
@@ -195,9 +206,10 @@ async fn send(
                 None => summary.ended += 1,
             }
         }
+
         let request = v1::ImportLeasesRequest {
             leases,
-            replace,
+            replace: arguments.replace,
             dry_run,
         };
         let response = access
@@ -209,6 +221,7 @@ async fn send(
                 summary.taken
             ));
         }
+
         for ((at, lease), result) in origins.iter().zip(response?.results) {
             match result.change() {
                 ImportChange::Taken => summary.taken += 1,
@@ -227,6 +240,7 @@ async fn send(
                 }
             }
         }
+
         if origins.len() < HOSTS_PER_COMMAND && relay_bytes < RELAY_BYTES_MAX {
             summary.refused_count = summary.refused.len() + set.error_count - set.errors.len();
             return Ok(summary);
@@ -253,6 +267,7 @@ impl Summary {
             .filter(|(count, _)| *count > 0)
             .map(|(count, label)| format!(", {count} {label}"))
             .collect();
+
         let sources: Vec<&str> = self
             .sources
             .iter()
@@ -287,6 +302,7 @@ impl Summary {
                 lines.push(format!("{place}: {lease}: {reason}"));
             }
         }
+
         let unreadable = self.refused_count - counts.values().sum::<usize>();
         lines.push(output::rejected_rows(
             self.refused_count,
@@ -300,6 +316,7 @@ impl Summary {
 fn read_leases(file: &Path, prints_errors: bool) -> Result<LeaseSet, String> {
     let mut text = kea::leases::read_memfile_text(file)?;
     let is_memfile = kea::leases::is_memfile(&text);
+
     // Blank any title above dhcpd's first statement, keeping the line numbers.
     let head = if is_memfile {
         ""
@@ -318,10 +335,12 @@ fn read_leases(file: &Path, prints_errors: bool) -> Result<LeaseSet, String> {
         let blank = "\n".repeat(head[..start].lines().count());
         text.replace_range(..start, &blank);
     }
+
     let mut set = LeaseSet {
         prints_errors,
         ..LeaseSet::default()
     };
+
     let first = text
         .lines()
         .map(str::trim)
