@@ -47,7 +47,7 @@ run '--dry-run' dns_servers
 run '--note' version
 edit_network 54 's/^name = "lan"$/&\nreconfigure = true/'
 run '--only main' version
-run 'network history' 'add a guest pool'
+run 'network history' 'new DNS server'
 run 'diff 7 9' dns_servers
 run 'diff current'
 run 'leasehold reconfigure'
