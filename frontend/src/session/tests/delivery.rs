@@ -175,7 +175,7 @@ async fn bad_store_address_is_reported_while_connected() {
         "127.0.0.1:nonsense".to_owned(),
     ];
     let config = SessionConfig {
-        frontend: leasehold_proto::types::FrontendId::new("fe-a").unwrap(),
+        frontend: FrontendId::new("fe-a").unwrap(),
         cluster: "test".to_owned(),
         stores: stores.to_vec(),
         security: Security::InsecureLoopback,

@@ -39,7 +39,7 @@ fn start_session(stores: &[String]) -> TestSession {
     let (inbox, from_session): (Inbox, _) = inbox(Waker::new().unwrap());
     let (sender, state) = watch::channel(SessionState::Searching { problem: None });
     let config = SessionConfig {
-        frontend: leasehold_proto::types::FrontendId::new("fe-a").unwrap(),
+        frontend: FrontendId::new("fe-a").unwrap(),
         cluster: "test".to_owned(),
         stores: stores.to_vec(),
         security: Security::InsecureLoopback,
