@@ -16,8 +16,8 @@ pub(super) struct FreeMap {
     /// The levels that have more than one word. Most maps are for a few slots, and allocate nothing.
     lower: Box<[Vec<u64>]>,
     top: u64,
-    len: usize,
-    free: usize,
+    len: u32,
+    free: u32,
 }
 
 impl FreeMap {
@@ -42,6 +42,8 @@ impl FreeMap {
         }
 
         let top = levels.pop().map_or(0, |level| level[0]);
+        let len = u32::try_from(len)
+            .expect("a map is for the slots of one range, or the ranges of one pool");
         Self {
             lower: levels.into(),
             top,
@@ -59,20 +61,20 @@ impl FreeMap {
 
     /// How many slots are free.
     pub(super) fn free(&self) -> usize {
-        self.free
+        self.free as usize
     }
 
     pub(super) fn len(&self) -> usize {
-        self.len
+        self.len as usize
     }
 
     pub(super) fn is_free(&self, slot: usize) -> bool {
-        slot < self.len && self.level(0)[slot / 64] & (1 << (slot % 64)) != 0
+        slot < self.len() && self.level(0)[slot / 64] & (1 << (slot % 64)) != 0
     }
 
     /// Marks one slot as free or not; returns whether that changed anything. Slots past the end are never free.
     pub(super) fn set(&mut self, slot: usize, free: bool) -> bool {
-        if slot >= self.len || self.is_free(slot) == free {
+        if slot >= self.len() || self.is_free(slot) == free {
             return false;
         }
         let mut at = slot;
@@ -101,7 +103,7 @@ impl FreeMap {
 
     /// Adds slots up to `len`; they are not free.
     pub(super) fn grow(&mut self, len: usize) {
-        if len <= self.len {
+        if len <= self.len() {
             return;
         }
         let mut larger = Self::new(len.next_power_of_two(), false);

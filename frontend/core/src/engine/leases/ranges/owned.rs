@@ -69,7 +69,7 @@ enum Readiness {
     /// The range had a previous owner, and the leases are not loaded yet.
     AwaitingLoad,
     /// Being scanned; holds the next offset.
-    Scanning(u64),
+    Scanning(u32),
     Ready,
 }
 
@@ -80,7 +80,7 @@ enum Slots {
     Sparse { taken: u64 },
 }
 
-/// A range granted to this session.
+/// A range granted to this session. A site with thousands of small pools has a million of them.
 pub(super) struct OwnedRange {
     first: u64,
     last: u64,
@@ -91,9 +91,9 @@ pub(super) struct OwnedRange {
     replaced: bool,
     slots: Slots,
     /// How many slots are not special addresses; 0 in a range without a map.
-    usable: u64,
-    /// When a slot of this range was last picked for a client.
-    offered_at: Cell<Option<LocalTime>>,
+    usable: u32,
+    /// Until then, a client may request a slot that was picked for it.
+    offered_until: Cell<LocalTime>,
 }
 
 impl OwnedRange {
@@ -125,10 +125,9 @@ impl OwnedRange {
             (false, false) => Readiness::AwaitingLoad,
         };
         let usable = match &slots {
-            Slots::Dense(map, _) => map.free() as u64,
+            Slots::Dense(map, _) => u32::try_from(map.free()).ok()?,
             Slots::Sparse { .. } => 0,
         };
-        let offered_at = Cell::default();
         Some(Self {
             first,
             last,
@@ -137,20 +136,18 @@ impl OwnedRange {
             replaced: false,
             slots,
             usable,
-            offered_at,
+            offered_until: Cell::new(LocalTime::ZERO),
         })
     }
 
     /// Records that a slot was picked for a client.
     pub(super) fn record_offer(&self, now: LocalTime) {
-        self.offered_at.set(Some(now));
+        self.offered_until.set(now + OFFER_GRACE);
     }
 
     /// Whether a client may be about to request what it was offered.
     pub(super) fn has_offer(&self, now: LocalTime) -> bool {
-        self.offered_at
-            .get()
-            .is_some_and(|at| now < at + OFFER_GRACE)
+        now < self.offered_until.get()
     }
 
     pub(super) fn is_ready(&self) -> bool {
@@ -202,6 +199,8 @@ impl OwnedRange {
             self.readiness = Readiness::Ready;
             return 0;
         };
+
+        let from = u64::from(from);
         let to = (from + budget).min(self.last - self.first + 1);
         for slot in from..to {
             let offset = usize::try_from(slot).unwrap_or(usize::MAX);
@@ -214,10 +213,10 @@ impl OwnedRange {
                 map.set(offset, false);
             }
         }
-        self.readiness = if to > self.last - self.first {
-            Readiness::Ready
-        } else {
-            Readiness::Scanning(to)
+
+        self.readiness = match u32::try_from(to) {
+            Ok(next) if to <= self.last - self.first => Readiness::Scanning(next),
+            _ => Readiness::Ready,
         };
         to - from
     }
@@ -255,7 +254,7 @@ impl OwnedRange {
     pub(super) fn is_empty(&self) -> bool {
         match &self.slots {
             _ if !self.is_ready() => false,
-            Slots::Dense(..) => self.free() == self.usable,
+            Slots::Dense(..) => self.free() == u64::from(self.usable),
             Slots::Sparse { taken } => *taken == 0,
         }
     }
