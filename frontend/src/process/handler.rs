@@ -25,7 +25,7 @@ use super::host_lock::HostLock;
 use super::journal_files::JournalFiles;
 use super::link_log::LinkLog;
 use super::metrics::{BacklogAge, FrontendMetrics};
-use super::pool_figures::LatestFigures;
+use super::pool_figures::{LatestFigures, Refresh};
 use super::relay_log::RelayLog;
 use super::reporter::Reporter;
 use super::send_log::SendLog;
@@ -387,6 +387,12 @@ impl EngineHandler {
         if now < self.report_due {
             return;
         }
+
+        // The report stays due until all pools have been visited.
+        let refresh = self.figures.refresh(&self.parts.engine, now);
+        if refresh == Refresh::Unfinished {
+            return;
+        }
         self.report_due = now + REPORT_INTERVAL;
 
         let counts = self.parts.stats.counts();
@@ -402,7 +408,7 @@ impl EngineHandler {
         RelayLog::log_ignored(&self.parts.engine.take_ignored_relays());
 
         let engine = &self.parts.engine;
-        if self.figures.refresh(engine, now) {
+        if refresh == Refresh::Finished {
             self.reporter
                 .log_pools(engine, now, &self.figures.get().statuses);
         }

@@ -2,7 +2,7 @@
 //! pools gets them less often than the rest of the report.
 
 use leasehold_frontend_core::engine::Engine;
-use leasehold_frontend_core::engine::budget::PoolFigures;
+use leasehold_frontend_core::engine::budget::{FigureCollector, PoolFigures};
 use leasehold_proto::time::LocalTime;
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,8 +13,9 @@ const PAUSE_PER_POOL: Duration = Duration::from_micros(900);
 #[derive(Debug, Default)]
 pub(super) struct LatestFigures {
     figures: PoolFigures,
+    collector: FigureCollector,
     due: LocalTime,
-    /// Those under which the figures were collected.
+    /// Those under which the latest collection started.
     circumstances: Circumstances,
 }
 
@@ -29,9 +30,17 @@ struct Circumstances {
     is_draining: bool,
 }
 
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Refresh {
+    NotDue,
+    /// The caller should handle packets, and then call again.
+    Unfinished,
+    Finished,
+}
+
 impl LatestFigures {
-    /// Collects the figures again if they are old or likely to have changed. Returns whether it did.
-    pub(super) fn refresh(&mut self, engine: &Engine, now: LocalTime) -> bool {
+    /// Collects the figures again if they are old or likely to have changed.
+    pub(super) fn refresh(&mut self, engine: &Engine, now: LocalTime) -> Refresh {
         let status = engine.status_with(now, Arc::default()).leases;
         let circumstances = Circumstances {
             network_version: engine.network().map_or(0, |network| network.version),
@@ -42,20 +51,23 @@ impl LatestFigures {
             is_draining: status.is_draining,
         };
 
-        // Readiness must not wait for the next collection.
-        let is_ready = self.figures.budgets.iter().any(|pool| pool.new_leases > 0);
-        if now < self.due && circumstances == self.circumstances && is_ready {
-            return false;
+        if circumstances != self.circumstances {
+            self.circumstances = circumstances;
+            self.collector = FigureCollector::default();
+            self.due = now;
         }
 
-        let figures = engine.pool_figures(now);
-        let due = now + PAUSE_PER_POOL * u32::try_from(figures.statuses.len()).unwrap_or(u32::MAX);
-        *self = Self {
-            figures,
-            due,
-            circumstances,
+        // Readiness must not wait for the next collection.
+        if now < self.due && self.figures.budgets.iter().any(|pool| pool.new_leases > 0) {
+            return Refresh::NotDue;
+        }
+
+        let Some(figures) = engine.collect_figures(now, &mut self.collector) else {
+            return Refresh::Unfinished;
         };
-        true
+        self.due = now + PAUSE_PER_POOL * u32::try_from(figures.statuses.len()).unwrap_or(u32::MAX);
+        self.figures = figures;
+        Refresh::Finished
     }
 
     pub(super) fn get(&self) -> &PoolFigures {

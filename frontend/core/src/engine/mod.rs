@@ -39,7 +39,9 @@ pub use status::{EngineStatus, UnservedInterface};
 
 use crate::codec::wire::msg;
 use crate::codec::{Discard, decode, validate, validate_sender};
-use budget::{PoolFigures, ReachabilityTracker, StoreReachability, SurvivalBudget};
+use budget::{
+    FigureCollector, PoolFigures, ReachabilityTracker, StoreReachability, SurvivalBudget,
+};
 use exchange::{Exchange, Handler, LocalNetwork};
 use leasehold_model::network::Network;
 use leasehold_model::session::{FromStore, HostProof, InterfaceHealth, RefusalReason, ToStore};
@@ -474,8 +476,13 @@ impl Engine {
         self.status_with(now, self.leases.pool_statuses(now))
     }
 
-    pub fn pool_figures(&self, now: LocalTime) -> PoolFigures {
-        PoolFigures::new(now, &self.leases)
+    /// Runs one bounded step of a collection. Returns the figures once they are complete.
+    pub fn collect_figures(
+        &self,
+        now: LocalTime,
+        collector: &mut FigureCollector,
+    ) -> Option<PoolFigures> {
+        collector.step(now, &self.leases)
     }
 
     /// Like [`Engine::status`], with earlier figures for the pools, or none.
@@ -537,7 +544,12 @@ impl Engine {
     /// How long, and for how many new clients, this frontend can serve without the store (FO-904, FO-911).
     #[must_use]
     pub fn survival_budget(&self, now: LocalTime) -> SurvivalBudget {
-        self.survival_budget_with(now, &self.pool_figures(now))
+        let mut collector = FigureCollector::default();
+        loop {
+            if let Some(figures) = self.collect_figures(now, &mut collector) {
+                return self.survival_budget_with(now, &figures);
+            }
+        }
     }
 
     /// Like [`Engine::survival_budget`], with earlier figures for the pools.

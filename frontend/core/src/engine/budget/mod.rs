@@ -127,6 +127,9 @@ impl PoolBudget {
     }
 }
 
+/// A step of this many pools takes a few milliseconds.
+const POOLS_PER_STEP: usize = 2048;
+
 /// The parts of the status and the budget whose cost grows with the number of pools and links. A caller can reuse them
 /// for several reports.
 #[derive(Debug, Clone, Default)]
@@ -136,31 +139,40 @@ pub struct PoolFigures {
     crowded: Vec<CrowdedLink>,
 }
 
-impl PoolFigures {
-    pub(crate) fn new(now: LocalTime, leases: &Leases) -> Self {
-        let statuses = leases.pool_statuses(now);
+/// Collects [`PoolFigures`] in steps, between which packets can be handled.
+#[derive(Debug, Default)]
+pub struct FigureCollector {
+    next: PoolId,
+    statuses: Vec<PoolStatus>,
+    budgets: Vec<PoolBudget>,
+}
 
-        let mut budgets = Vec::with_capacity(statuses.len());
-        for status in statuses.iter() {
+impl FigureCollector {
+    /// Adds the next pools. After the last one, returns the figures and starts again.
+    pub(crate) fn step(&mut self, now: LocalTime, leases: &Leases) -> Option<PoolFigures> {
+        let may_assign = leases.session().may_assign();
+        for (visited, status) in leases.pool_statuses_from(now, self.next).enumerate() {
+            if visited == POOLS_PER_STEP {
+                self.next = status.pool;
+                return None;
+            }
+
+            self.statuses.push(status);
             if let Some(pool) = leases
                 .network()
                 .and_then(|network| network.pool(status.pool))
             {
-                budgets.push(PoolBudget::new(
-                    now,
-                    leases,
-                    pool,
-                    status,
-                    leases.session().may_assign(),
-                ));
+                let budget = PoolBudget::new(now, leases, pool, &status, may_assign);
+                self.budgets.push(budget);
             }
         }
 
-        Self {
-            statuses,
-            budgets: budgets.into(),
+        let collected = std::mem::take(self);
+        Some(PoolFigures {
+            statuses: collected.statuses.into(),
+            budgets: collected.budgets.into(),
             crowded: crowded_links(leases.own_network(), leases.records()),
-        }
+        })
     }
 }
 

@@ -72,29 +72,30 @@ pub struct PoolStatus {
     pub autonomy_left: Duration,
 }
 
+/// The pools with this id or a higher one.
 pub(super) fn pool_statuses(
     session: &Session,
     table: &LeaseTable,
     now: LocalTime,
-) -> Arc<[PoolStatus]> {
-    let autonomy_left = |id: PoolId| match table
-        .network()
-        .pool(id)
-        .and_then(|p| session.time().deadline(p))
-    {
-        None => Duration::ZERO,
-        Some(LocalTime::NEVER) => Duration::MAX,
-        Some(deadline) => deadline.saturating_since(now),
-    };
-    let pools = table.ranges().pools().map(|(id, ranges)| PoolStatus {
-        pool: id,
-        ranges_owned: ranges.count(),
-        slots_owned: ranges.slots(),
-        slots_free: ranges.free(),
-        is_exhausted: ranges.demand.is_exhausted(),
-        autonomy_left: autonomy_left(id),
-    });
-    pools.collect()
+    first: PoolId,
+) -> impl Iterator<Item = PoolStatus> {
+    table.ranges().pools_from(first).map(move |(id, ranges)| {
+        let pool = table.network().pool(id);
+        let autonomy_left = match pool.and_then(|pool| session.time().deadline(pool)) {
+            None => Duration::ZERO,
+            Some(LocalTime::NEVER) => Duration::MAX,
+            Some(deadline) => deadline.saturating_since(now),
+        };
+
+        PoolStatus {
+            pool: id,
+            ranges_owned: ranges.count(),
+            slots_owned: ranges.slots(),
+            slots_free: ranges.free(),
+            is_exhausted: ranges.demand.is_exhausted(),
+            autonomy_left,
+        }
+    })
 }
 
 pub(super) fn status_of(

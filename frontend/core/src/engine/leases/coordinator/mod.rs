@@ -169,7 +169,15 @@ impl Leases {
     }
 
     pub(crate) fn pool_statuses(&self, now: LocalTime) -> Arc<[PoolStatus]> {
-        pool_statuses(&self.session, &self.table, now)
+        self.pool_statuses_from(now, PoolId(0)).collect()
+    }
+
+    pub(crate) fn pool_statuses_from(
+        &self,
+        now: LocalTime,
+        first: PoolId,
+    ) -> impl Iterator<Item = PoolStatus> {
+        pool_statuses(&self.session, &self.table, now, first)
     }
 
     /// Returns `None` if the pool is outside this frontend's relationships.

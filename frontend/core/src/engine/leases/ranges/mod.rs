@@ -435,7 +435,13 @@ impl Ranges {
     }
 
     pub(super) fn pools(&self) -> impl Iterator<Item = (PoolId, &PoolRanges)> {
-        self.pools.iter().map(|(id, pool)| (*id, pool.as_ref()))
+        self.pools_from(PoolId(0))
+    }
+
+    pub(super) fn pools_from(&self, first: PoolId) -> impl Iterator<Item = (PoolId, &PoolRanges)> {
+        self.pools
+            .range(first..)
+            .map(|(id, pool)| (*id, pool.as_ref()))
     }
 
     /// Completes the requests and returns of a batch that the store has applied.

@@ -1,7 +1,7 @@
 //! Checks the survival budget's predictions against actual behaviour.
 
 use super::*;
-use crate::engine::budget::{PoolBudget, PoolFigures, ReachabilityTracker, SurvivalBudget};
+use crate::engine::budget::{FigureCollector, PoolBudget, ReachabilityTracker, SurvivalBudget};
 use std::time::Duration;
 
 /// Runs a full scan of the records.
@@ -18,7 +18,9 @@ fn budget(fx: &Fixture) -> SurvivalBudget {
         fx.now(),
         &reach,
         &fx.leases,
-        &PoolFigures::new(fx.now(), &fx.leases),
+        &FigureCollector::default()
+            .step(fx.now(), &fx.leases)
+            .unwrap(),
     )
 }
 
