@@ -274,7 +274,8 @@ fn log_restored(replica: &Replica, total: usize, incarnation: u16, without_waiti
 
 fn chunks(rows: Vec<(Vec<u8>, Vec<u8>)>) -> Vec<Vec<(Vec<u8>, Vec<u8>)>> {
     let mut chunks = Vec::new();
-    let (mut chunk, mut bytes) = (Vec::new(), 0);
+    let mut chunk = Vec::new();
+    let mut bytes = 0;
     for (key, value) in rows {
         bytes += key.len() + value.len();
         chunk.push((key, value));

@@ -75,7 +75,8 @@ async fn fetch(
     };
     // Use the gaps reported with the first page, since the node may be filling its own gaps meanwhile.
     let mut peer_gaps = None;
-    let (mut fetched, mut rest) = (0, gap);
+    let mut fetched = 0;
+    let mut rest = gap;
     loop {
         let page = timeout(RESPONSE_TIMEOUT, client.list_changes(request.clone()))
             .await??

@@ -110,7 +110,8 @@ pub(crate) async fn watch_missing(outbox: Outbox) {
 
 /// The reachable voter that lacks the fewest, if that is fewer than this node lacks.
 fn better_leader(outbox: &Outbox, own_missing: usize) -> Option<String> {
-    let (processes, status) = (outbox.node.processes(), outbox.node.metrics_now());
+    let processes = outbox.node.processes();
+    let status = outbox.node.metrics_now();
     let others = status
         .members
         .into_iter()

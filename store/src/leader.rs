@@ -241,7 +241,9 @@ impl Leader {
         if self.merges_until(&replica).is_some_and(|until| now < until) {
             return None;
         }
-        let (mut origins, mut commands) = (Vec::new(), Vec::new());
+
+        let mut origins = Vec::new();
+        let mut commands = Vec::new();
         let mut size = EntrySize::default();
         let is_admin_turn = self.is_admin_turn && !self.waiting.is_empty();
         while !is_admin_turn
@@ -350,8 +352,10 @@ impl Leader {
 
     /// Submits an entry to Raft. The proposal is polled once here, which fixes its position in the queue.
     async fn propose(&mut self, origins: Vec<Origin>, batch: &CommandBatch) {
-        let (node, payload) = (self.node.clone(), batch.encode().into());
-        let (must_confirm, wake) = (Arc::clone(&self.must_confirm), Arc::clone(&self.wake));
+        let node = self.node.clone();
+        let payload = batch.encode().into();
+        let must_confirm = Arc::clone(&self.must_confirm);
+        let wake = Arc::clone(&self.wake);
         let mut proposal: BoxFuture<'static, ProposalResult> = Box::pin(async move {
             let result = node.propose(payload).await;
             // A leader that has lost quorum disconnects its frontends so that they look for another leader. Signal

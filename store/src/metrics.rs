@@ -166,10 +166,8 @@ impl HealthSampler {
     }
 
     fn sample(&self) -> NodeHealth {
-        let (space, history) = (
-            Space::of(&self.data_dir),
-            self.history.as_ref().map(|history| history.metrics()),
-        );
+        let space = Space::of(&self.data_dir);
+        let history = self.history.as_ref().map(|history| history.metrics());
         let mut process = process_info(&self.security);
         if let Some(space) = space.filter(|space| space.is_nearly_full()) {
             let free_mib = space.free_bytes >> 20;

@@ -10,7 +10,7 @@
 
 use std::convert::Infallible;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 use std::{fmt, io};
 
@@ -30,6 +30,7 @@ use leasehold_store_core::manager::ManagerSettings;
 use leasehold_store_raft::rocks::DiskError;
 use leasehold_store_raft::{Formation, MAX_MESSAGE_BYTES, NodeMetrics, RaftNode, TimedLock};
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
+use parking_lot::Mutex;
 use tokio::net::TcpListener;
 use tokio::sync::{Notify, Semaphore, mpsc, watch};
 use tokio::task::JoinHandle;
@@ -121,7 +122,8 @@ impl StoreProcess {
         let formation = bootstrap::formation(&config)?;
         let forms_cluster = matches!(formation, Formation::Listed { .. });
         let incoming = tls::listen(listener, &security, ConnectionLimits::default())?;
-        let (address, joins) = (incoming.local_address(), incoming.accept_joins());
+        let address = incoming.local_address();
+        let joins = incoming.accept_joins();
 
         let wake = Arc::new(Notify::new());
         let replica = Arc::new(TimedLock::new(Replica::new(
@@ -538,17 +540,13 @@ impl StoreHandle {
 
     async fn shutdown_inner(&self) {
         self.stop.cancel();
-        let tasks = std::mem::take(&mut *self.tasks.lock().unwrap_or_else(PoisonError::into_inner));
+        let tasks = std::mem::take(&mut *self.tasks.lock());
         for task in &tasks {
             task.abort();
         }
         self.replica.lock().follow(None);
         self.node.shutdown().await;
-        let server = self
-            .server
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .take();
+        let server = self.server.lock().take();
         if let Some(mut server) = server
             && tokio::time::timeout(SHUTDOWN_GRACE, &mut server)
                 .await

@@ -35,7 +35,8 @@ impl EntrySize {
         command: fn(&T) -> &Command,
     ) -> Option<T> {
         let (updates, bytes) = size(command(queue.front()?));
-        let (updates, bytes) = (self.updates + updates, self.bytes + bytes);
+        let updates = self.updates + updates;
+        let bytes = self.bytes + bytes;
         if self.bytes > 0 && (updates > ENTRY_UPDATES || bytes > ENTRY_BYTES) {
             return None;
         }

@@ -1,11 +1,12 @@
 //! The state of a running node, shared by its handle, its gRPC service and its tasks.
 
 use std::sync::atomic::AtomicBool;
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, OnceLock};
 
 use arc_swap::ArcSwap;
 use leasehold_proto::v1;
 use openraft::Raft;
+use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 

@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 
 use arc_swap::ArcSwap;
 use bytes::Bytes;
@@ -15,6 +15,7 @@ use openraft::errors::{
     ClientWriteError, ForwardReason, ForwardToLeader, LinearizableReadError, RaftError,
 };
 use openraft::{Raft, ReadPolicy};
+use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use crate::config::{Connector, NodeAddress, NodeConfig};
@@ -316,7 +317,7 @@ impl<R: Replicated> RaftNode<R> {
     /// `last_index`.
     pub fn prepare_takeover(&self, lost: u64, last_index: u64) -> Result<(), StateChanged> {
         let takeover = Takeover::prepare(&self.inner, lost, last_index)?;
-        *self.takeover.lock().unwrap_or_else(PoisonError::into_inner) = Some(takeover);
+        *self.takeover.lock() = Some(takeover);
         Ok(())
     }
 
@@ -351,13 +352,7 @@ impl<R: Replicated> RaftNode<R> {
 
     /// Stops Raft, flushes pending writes and closes the databases. Idempotent.
     pub async fn shutdown(&self) {
-        let tasks = std::mem::take(
-            &mut *self
-                .inner
-                .tasks
-                .lock()
-                .unwrap_or_else(PoisonError::into_inner),
-        );
+        let tasks = std::mem::take(&mut *self.inner.tasks.lock());
         for task in &tasks {
             task.abort();
         }
@@ -368,11 +363,7 @@ impl<R: Replicated> RaftNode<R> {
             tracing::warn!(event = "raft_ended_badly", %error, "Raft did not shut down cleanly");
         }
 
-        let takeover = self
-            .takeover
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .take();
+        let takeover = self.takeover.lock().take();
         if let Some(takeover) = takeover
             && let Err(error) = takeover.write(&self.inner).await
         {
@@ -494,11 +485,7 @@ fn start(
         let forming = tokio::spawn(formation::run(Arc::clone(&inner)));
         let maintaining = tokio::spawn(maintenance::run(Arc::clone(&inner)));
         let trimming = tokio::spawn(trim::run(Arc::clone(&inner)));
-        inner
-            .tasks
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .extend([forming, maintaining, trimming]);
+        inner.tasks.lock().extend([forming, maintaining, trimming]);
         Ok(inner)
     })
 }

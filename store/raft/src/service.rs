@@ -4,8 +4,8 @@
 //! nodes or members may take part in Raft. An RPC for another cluster or incarnation changes nothing.
 
 use std::pin::Pin;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, Mutex, PoisonError};
 
 use futures::{FutureExt, Stream, StreamExt, stream};
 use leasehold_proto::v1;
@@ -19,6 +19,7 @@ use openraft::raft::{
     VoteResponse,
 };
 use openraft::storage::Snapshot;
+use parking_lot::Mutex;
 use tonic::{Request, Response, Status, Streaming};
 
 use crate::codec::{self, CodecError, StateMark};
@@ -264,7 +265,7 @@ fn appends(
             {
                 Ok(request) => Some((request, (messages, gate, refused))),
                 Err(status) => {
-                    *refused.lock().unwrap_or_else(PoisonError::into_inner) = Some(status);
+                    *refused.lock() = Some(status);
                     None
                 }
             }
@@ -291,13 +292,8 @@ fn entries(
     });
 
     // Responses end when the requests do. If a request was refused, its error is the last response.
-    let end = stream::once(async move {
-        refused
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .take()
-    })
-    .filter_map(|status| async move { status.map(Err) });
+    let end = stream::once(async move { refused.lock().take() })
+        .filter_map(|status| async move { status.map(Err) });
     responses.chain(end).boxed()
 }
 

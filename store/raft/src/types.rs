@@ -2,9 +2,9 @@
 
 use std::any::Any;
 use std::fmt;
-use std::sync::Mutex;
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
 use crate::config::NodeAddress;
@@ -55,7 +55,7 @@ impl ApplyResponse {
 
     /// Returns the outcome, if there is one of type `O`.
     pub(crate) fn take<O: Send + 'static>(self) -> Option<O> {
-        let boxed = self.outcome.into_inner().ok()??;
+        let boxed = self.outcome.into_inner()?;
         boxed.downcast().ok().map(|outcome| *outcome)
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! The directory is the only record of earlier backups, so a restart neither repeats nor postpones one.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use jiff::Timestamp;
@@ -10,6 +10,7 @@ use leasehold_proto::time::format_millis;
 use leasehold_proto::types::ClusterId;
 use leasehold_store_formats::export::Draft;
 use leasehold_store_raft::RaftNode;
+use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
 
 use super::directory::Directory;
@@ -72,7 +73,7 @@ impl Schedule {
 
     /// Also retries a failed backup at once.
     pub(crate) fn reload(&self, config: Option<BackupConfig>) {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         state.retry_at = Instant::now();
 
         if state.config != config {
@@ -84,7 +85,7 @@ impl Schedule {
 
     /// `None` without a schedule.
     pub(crate) fn health(&self) -> Option<BackupHealth> {
-        let state = self.state();
+        let state = self.state.lock();
         let every = state.config.as_ref()?.every;
         let age = state.newest.map_or(state.since.elapsed(), age_of);
 
@@ -111,7 +112,7 @@ impl Schedule {
 
     pub(crate) async fn run(self: Arc<Self>) {
         loop {
-            let config = self.state().config.clone();
+            let config = self.state.lock().config.clone();
             if let Some(config) = config
                 && let Some(cluster) = self.configured_cluster().await
             {
@@ -120,7 +121,7 @@ impl Schedule {
                     .await
                     .ok();
             } else {
-                self.state().since = Instant::now();
+                self.state.lock().since = Instant::now();
             }
             tokio::time::sleep(POLL).await;
         }
@@ -132,25 +133,25 @@ impl Schedule {
             node: &self.name,
         };
         let newest = dir.newest(cluster);
-        self.state().newest = newest;
+        self.state.lock().newest = newest;
 
         let is_fresh = newest.is_some_and(|taken| age_of(taken) < config.every);
         // A node that is cut off would save old data under a new date.
         if is_fresh
-            || Instant::now() < self.state().retry_at
+            || Instant::now() < self.state.lock().retry_at
             || self.node.metrics_now().leader.is_none()
         {
             return;
         }
 
         match self.take(config, &dir, cluster) {
-            Ok(()) | Err(BackupError::Stopped) => self.state().error = None,
+            Ok(()) | Err(BackupError::Stopped) => self.state.lock().error = None,
             Err(error) => {
                 // Log reference: A scheduled backup failed, and is tried again within five minutes. Fix the disk or
                 // directory given in `error`.
                 tracing::warn!(event = "backup_failed", %error, "cannot take the scheduled backup");
 
-                let mut state = self.state();
+                let mut state = self.state.lock();
                 state.error = Some(error.to_string());
                 state.retry_at = Instant::now() + config.every.min(RETRY);
             }
@@ -206,14 +207,10 @@ impl Schedule {
 
         // Loading the rows, as `backup --check` does, would double the node's memory.
         draft.reread_and_persist()?;
-        self.state().newest = Some(taken);
+        self.state.lock().newest = Some(taken);
         tracing::info!(event = "backup_written", file = %file.display(), "wrote and verified the scheduled backup");
 
         dir.rotate(config.copies)
-    }
-
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

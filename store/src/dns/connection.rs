@@ -79,7 +79,8 @@ impl Connection {
         servers: &[String],
     ) -> Result<Verdict, Problem> {
         let first = self.server.clone();
-        let (mut reasons, mut is_refused) = (Vec::new(), false);
+        let mut reasons = Vec::new();
+        let mut is_refused = false;
         for server in [
             vec![&first],
             servers.iter().filter(|server| **server != first).collect(),
@@ -110,7 +111,8 @@ impl Connection {
     pub(super) async fn transfer(&mut self, mut visit: impl FnMut(Record)) -> Result<(), Problem> {
         let deadline = clock::now() + TRANSFER_TIMEOUT;
         let mut bytes = self.query(&self.apex()?, RecordType::AXFR).await?;
-        let (mut stream, mut soa_records) = (self.stream.take(), 0);
+        let mut stream = self.stream.take();
+        let mut soa_records = 0;
         while let Some(stream) = stream.as_mut()
             && clock::now() < deadline
         {

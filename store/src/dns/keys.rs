@@ -137,7 +137,9 @@ impl Keys {
 
 /// Splits the text into words, strings and braces with their line numbers, skipping comments and semicolons.
 fn tokenize(text: &str) -> Vec<(usize, &str)> {
-    let (mut rest, mut line, mut tokens) = (text.trim_start_matches('\u{feff}'), 1, Vec::new());
+    let mut rest = text.trim_start_matches('\u{feff}');
+    let mut line = 1;
+    let mut tokens = Vec::new();
     while let Some(first) = rest.chars().next() {
         let until = |end: &str, from: usize| {
             rest[from..]

@@ -45,7 +45,9 @@ fn fqdn(name: &Name) -> String {
 impl Search<'_> {
     /// Runs for one leadership term.
     pub(super) async fn run(mut self) {
-        let (mut last_stage, mut due, mut pause) = (None, LocalTime::ZERO, PAUSE.0);
+        let mut last_stage = None;
+        let mut due = LocalTime::ZERO;
+        let mut pause = PAUSE.0;
         let mut reported = BTreeSet::new();
         while self.leader_until.changed().await.is_ok() {
             let (network, held_until, is_waiting) = {
@@ -112,7 +114,8 @@ impl Search<'_> {
 
     /// Tries the zone's servers in order. Returns the number of records removed, and the first error if all fail.
     async fn clean_zone(&mut self, network: &Network, zone: &v1::Zone) -> (usize, Option<Problem>) {
-        let (mut removed, mut first_problem) = (0, None);
+        let mut removed = 0;
+        let mut first_problem = None;
         for server in &zone.servers {
             match self.clean_server(network, zone, server, &mut removed).await {
                 Ok(()) => return (removed, None),
@@ -129,7 +132,8 @@ impl Search<'_> {
         server: &str,
         removed: &mut usize,
     ) -> Result<(), Problem> {
-        let (mut forward, mut candidates) = (self.connection(zone, server)?, Vec::new());
+        let mut forward = self.connection(zone, server)?;
+        let mut candidates = Vec::new();
         let replica = self.replica;
         let collect = |record: Record| {
             if let RData::AAAA(address) = record.data
@@ -144,7 +148,9 @@ impl Search<'_> {
             }
         };
         forward.transfer(collect).await?;
-        let (mut reverse, mut outcome) = (BTreeMap::new(), Ok(()));
+
+        let mut reverse = BTreeMap::new();
+        let mut outcome = Ok(());
         for (name, address) in candidates {
             let Some(dhcid) = forward
                 .lookup(&name, DHCID)

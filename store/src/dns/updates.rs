@@ -188,10 +188,8 @@ async fn add_addresses<S: Server>(
     server: &mut S,
 ) -> Result<Verdict, S::Problem> {
     let record = |data| Record::from_rdata(name.clone(), job.row.ttl_secs, data);
-    let (any, none) = (
-        |kind| bare(name, DNSClass::ANY, kind),
-        |kind| bare(name, DNSClass::NONE, kind),
-    );
+    let any = |kind| bare(name, DNSClass::ANY, kind);
+    let none = |kind| bare(name, DNSClass::NONE, kind);
     let addresses = || {
         job.addresses
             .iter()
@@ -251,7 +249,9 @@ async fn add_addresses<S: Server>(
     if verdict != Verdict::Taken {
         return Ok(verdict);
     }
-    let (mut unchanged, mut is_available) = (vec![none(DHCID)], false);
+
+    let mut unchanged = vec![none(DHCID)];
+    let mut is_available = false;
     for data in server.lookup(name, RecordType::TXT).await? {
         let RData::TXT(text) = data else { continue };
         let guard =

@@ -72,7 +72,8 @@ pub(super) fn settings(config: &HookConfig) -> v1::HookSettings {
 }
 
 fn payload(replica: &Replica, HookEvent { lease, row, .. }: HookEvent) -> Option<Event> {
-    let (kind, lease) = (row.kind(), Arc::new(lease));
+    let kind = row.kind();
+    let lease = Arc::new(lease);
     let clocks = Clocks {
         time: ClusterTime::from_millis(row.at_ms),
         unix_ms: row.unix_ms,
@@ -352,7 +353,8 @@ impl Worker {
 
     /// Adds queued events to the schedule. A frontend reports the leases of a Reply in one log entry.
     fn read_events(&mut self, hooks: &HookTable) {
-        let (mut entry, mut replies) = (None, HashMap::new());
+        let mut entry = None;
+        let mut replies = HashMap::new();
         for (count, HookEvent { number, lease, row }) in
             hooks.events_from(self.id, self.unread).enumerate()
         {
@@ -438,7 +440,9 @@ impl Worker {
                 self.backoff = Backoff::default()
             }
         }
-        let (hook, dropped) = (&self.name, kind == FailureKind::Rejected || is_hopeless);
+
+        let hook = &self.name;
+        let dropped = kind == FailureKind::Rejected || is_hopeless;
         let id = job.events.first().map_or("", |event| &event.id);
         // Log reference: A hook's receiver did not accept an event, which is retried unless `dropped` is true. `detail`
         // has the connection error or the program's error output. See `leasehold hooks`.

@@ -32,10 +32,8 @@ impl Schedule {
 
     /// The next answers that are due. A schedule that has fallen behind skips none, but catches up in one round.
     pub(super) fn take_due(&mut self, machine: &Machine, unix_ms: u64) -> Vec<Arc<Host>> {
-        let (round, position) = (
-            unix_ms / self.interval_ms,
-            name_at(unix_ms, self.interval_ms),
-        );
+        let round = unix_ms / self.interval_ms;
+        let position = name_at(unix_ms, self.interval_ms);
         let is_due = |host: &&Arc<Host>| self.round != round || *host.name <= *position;
         let due: Vec<_> = answer::after(machine, &self.after)
             .take_while(is_due)

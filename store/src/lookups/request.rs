@@ -156,7 +156,8 @@ impl Requester<'_> {
                 let duid = Duid::new(&query.duid)
                     .map(|duid| duid.to_string())
                     .unwrap_or_default();
-                let (link, reason) = (&query.link, &result.reason);
+                let link = &query.link;
+                let reason = &result.reason;
                 // Log reference: An outside system's answer is invalid or conflicts with another reservation, and was
                 // not stored. Correct the client's record in that system.
                 tracing::warn!(

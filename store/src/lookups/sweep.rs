@@ -20,7 +20,8 @@ const BATCH_PAUSE: Duration = Duration::from_millis(25);
 
 /// Runs until it is cancelled.
 pub(super) async fn run(replica: &SharedReplica, committer: &Committer) {
-    let (mut checked_version, mut next_round) = (0, Instant::now());
+    let mut checked_version = 0;
+    let mut next_round = Instant::now();
     loop {
         sleep(POLL_INTERVAL).await;
         let version = replica
@@ -39,7 +40,8 @@ pub(super) async fn run(replica: &SharedReplica, committer: &Committer) {
 
 /// Returns false if a removal may have been lost.
 async fn round(replica: &SharedReplica, committer: &Committer, is_new_network: bool) -> bool {
-    let (mut after, mut is_complete) = (HostName::from(NAME_PREFIX), true);
+    let mut after = HostName::from(NAME_PREFIX);
+    let mut is_complete = true;
     loop {
         let (network, gone, kept) = {
             let replica = replica.lock();

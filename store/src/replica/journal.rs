@@ -88,7 +88,9 @@ impl Replica {
         if self.pending_events.len() == EVENTS_MAX {
             self.pending_events.pop_front();
         }
-        let (at_ms, unix_ms) = (at.as_millis(), clock::unix_ms());
+
+        let at_ms = at.as_millis();
+        let unix_ms = clock::unix_ms();
         self.pending_events.push_back(v1::EventRow {
             at_ms,
             unix_ms,

@@ -4,11 +4,12 @@
 //! does not let a frontend queue more.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use leasehold_model::session::SessionBatch;
 use leasehold_proto::types::FrontendId;
+use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
 
 /// Maximum number of session streams per frontend. Several are needed because an earlier process may still be
@@ -58,7 +59,7 @@ pub(super) struct StreamPermit {
 
 impl InFlight {
     pub(super) fn enter(self: &Arc<Self>, frontend: &FrontendId) -> StreamPermit {
-        let mut frontends = self.frontends();
+        let mut frontends = self.frontends.lock();
         let entry = frontends.entry(frontend.clone()).or_default();
         if entry.streams.len() >= STREAMS_MAX
             && let Some((_, oldest)) = entry.streams.pop_first()
@@ -68,7 +69,9 @@ impl InFlight {
             tracing::warn!(event = "session_streams_exceeded", %frontend, streams = STREAMS_MAX, "a frontend has too many session streams: closing the oldest");
             oldest.cancel();
         }
-        let (number, evicted) = (entry.next, CancellationToken::new());
+
+        let number = entry.next;
+        let evicted = CancellationToken::new();
         entry.next += 1;
         entry.streams.insert(number, evicted.clone());
         drop(frontends);
@@ -82,7 +85,7 @@ impl InFlight {
 
     /// Whether it is time to log (again) that a frontend is waiting.
     pub(super) fn should_log(&self, frontend: &FrontendId, now: Instant) -> bool {
-        let mut waiting = self.waiting.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut waiting = self.waiting.lock();
         waiting.retain(|_, logged_at| now.saturating_duration_since(*logged_at) < LOG_INTERVAL);
         let is_new = waiting.len() < NAMES_MAX && !waiting.contains_key(frontend);
         if is_new {
@@ -90,26 +93,19 @@ impl InFlight {
         }
         is_new
     }
-
-    fn frontends(&self) -> MutexGuard<'_, BTreeMap<FrontendId, Frontend>> {
-        // No panic leaves the table half changed.
-        self.frontends
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-    }
 }
 
 impl StreamPermit {
     /// Accounts for a batch passed to the session manager.
     pub(super) fn track(&self, batch: &Arc<SessionBatch>, bytes: usize) {
-        if let Some(entry) = self.tracker.frontends().get_mut(&self.frontend) {
+        if let Some(entry) = self.tracker.frontends.lock().get_mut(&self.frontend) {
             entry.waiting.push_back((Arc::downgrade(batch), bytes));
         }
     }
 
     /// Whether reading from this frontend must pause.
     pub(super) fn is_full(&self) -> bool {
-        let mut frontends = self.tracker.frontends();
+        let mut frontends = self.tracker.frontends.lock();
         frontends
             .get_mut(&self.frontend)
             .is_some_and(|entry| entry.waiting() > WAITING_BYTES_MAX)
@@ -118,7 +114,7 @@ impl StreamPermit {
 
 impl Drop for StreamPermit {
     fn drop(&mut self) {
-        let mut frontends = self.tracker.frontends();
+        let mut frontends = self.tracker.frontends.lock();
         if let Some(entry) = frontends.get_mut(&self.frontend) {
             entry.streams.remove(&self.number);
             if entry.streams.is_empty() && entry.waiting() == 0 {
@@ -163,7 +159,7 @@ mod tests {
         assert_eq!(evicted.iter().filter(|evicted| **evicted).count(), 2);
         assert!(evicted[0] && evicted[1] && !other.evicted.is_cancelled());
         drop((permits, other));
-        assert!(tracker.frontends().is_empty());
+        assert!(tracker.frontends.lock().is_empty());
     }
 
     #[test]

@@ -184,7 +184,8 @@ impl RecoveryService {
     }
 
     fn failed(&self, error: impl Display) -> Status {
-        let (name, dir) = (&self.config.name, self.config.data_dir.display());
+        let name = &self.config.name;
+        let dir = self.config.data_dir.display();
         Status::internal(format!(
             "{name} cannot use its data directory {dir}: {error}"
         ))
@@ -192,7 +193,8 @@ impl RecoveryService {
 
     async fn download(&self) -> Result<Pieces, Status> {
         let _busy = self.busy.lock().await;
-        let (node, data_dir) = (self.node.clone(), self.config.data_dir.clone());
+        let node = self.node.clone();
+        let data_dir = self.config.data_dir.clone();
         let encode =
             move || export::replay(node.read_data()?, &data_dir).map(|(export, _)| export.encode());
         let bytes = spawn_blocking(encode).await.map_err(|e| self.failed(e))?;
@@ -211,10 +213,8 @@ impl RecoveryService {
     ) -> Result<v1::UploadExportAnswer, Status> {
         let _busy = self.busy.lock().await;
         let file = self.plans.temp_file().map_err(|e| self.failed(e))?;
-        let (mut draft, mut digest) = (
-            Draft::for_backup(&file).map_err(|e| self.failed(e))?,
-            Sha256::new(),
-        );
+        let mut draft = Draft::for_backup(&file).map_err(|e| self.failed(e))?;
+        let mut digest = Sha256::new();
         let stalled = |_| Status::deadline_exceeded("the upload has stalled");
         while let Some(piece) = timeout(UPLOAD_TIMEOUT, pieces.message())
             .await
@@ -247,13 +247,13 @@ impl RecoveryService {
         request: v1::StartPlanRequest,
         call: v1::AuditRecord,
     ) -> Result<(), Status> {
-        let (plan, inspected) = (
-            request.plan.unwrap_or_default(),
-            request.inspected.unwrap_or_default(),
-        );
+        let plan = request.plan.unwrap_or_default();
+        let inspected = request.inspected.unwrap_or_default();
         validate(&plan).map_err(|why| Status::invalid_argument(format!("invalid plan: {why}")))?;
+
         let _busy = self.busy.lock().await;
-        let (state, name) = (self.state(), &self.config.name);
+        let state = self.state();
+        let name = &self.config.name;
         let latest = self.plans.latest().map_err(|e| self.failed(e))?;
         if state.cluster_id == plan.cluster_id || latest.as_ref() == Some(&plan) {
             return Ok(());
@@ -368,7 +368,8 @@ impl Recovery for RecoveryService {
         let is_leader = self.is_confirmed_leader().await;
         // Read the plan first, so that a node that has just finished it is not reported as empty.
         let plan = self.plans.latest().map_err(|e| self.failed(e))?;
-        let (state, metrics) = (self.state(), self.node.metrics_now());
+        let state = self.state();
+        let metrics = self.node.metrics_now();
         let predecessors = self.node.replica().lock().lineage().predecessors;
         let restored_index = self.node.replica().lock().machine.restored_index().0;
         Ok(Response::new(v1::InspectAnswer {

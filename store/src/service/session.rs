@@ -86,13 +86,16 @@ impl FrontendSession for SessionService {
         };
         let state = Arc::clone(&queue.state);
         let id = Arc::new(std::sync::OnceLock::new());
-        let (replica, shared_id) = (Arc::clone(&self.replica), Arc::clone(&id));
+        let replica = Arc::clone(&self.replica);
+        let shared_id = Arc::clone(&id);
         let responses = queue.into_stream(move || {
             if let Some(id) = shared_id.get() {
                 replica.lock().resume(*id);
             }
         });
-        let (replica, in_flight) = (Arc::clone(&self.replica), Arc::clone(&self.in_flight));
+
+        let replica = Arc::clone(&self.replica);
+        let in_flight = Arc::clone(&self.in_flight);
         let node = self.node.clone();
         let hellos = Arc::clone(&self.hellos);
         tokio::spawn(async move {
@@ -127,7 +130,9 @@ impl FrontendSession for SessionService {
                 Err(None) => {}
             }
         });
-        let (metrics, mut last_sent) = (self.node.metrics(), Vec::new());
+
+        let metrics = self.node.metrics();
+        let mut last_sent = Vec::new();
         let responses = responses.map(move |response| {
             response.map(|message| with_nodes(message, &metrics, &mut last_sent))
         });
@@ -195,10 +200,8 @@ fn opens_too_often(replica: &SharedReplica, frontend: &FrontendId) -> bool {
 fn log_if_waiting(replica: &SharedReplica, in_flight: &InFlight, hello: &Hello) {
     let frontend = &hello.frontend;
     let replica = replica.lock();
-    let (is_named, is_configured) = (
-        replica.machine.is_configured(frontend),
-        replica.machine.network().is_some(),
-    );
+    let is_named = replica.machine.is_configured(frontend);
+    let is_configured = replica.machine.network().is_some();
     let waits = replica.manager.is_leading()
         && replica.machine.data_loss().is_empty()
         && !(is_named && is_configured);
@@ -255,7 +258,8 @@ async fn read_hello(
         return Err(protocol("the first message must be a Hello"));
     };
     if hello.protocol_version != PROTOCOL_VERSION {
-        let (theirs, ours) = (hello.protocol_version, PROTOCOL_VERSION);
+        let theirs = hello.protocol_version;
+        let ours = PROTOCOL_VERSION;
         let detail = format!(
             "unsupported session protocol {theirs}, expected {ours}: run the same release on frontends \
              and store nodes"

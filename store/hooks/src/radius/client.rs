@@ -1,10 +1,10 @@
 //! Exchanges one request with a list of servers: retransmits it, and fails over in the order of the list.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 use std::{fmt, io};
 
+use parking_lot::Mutex;
 use tokio::net::UdpSocket;
 use tokio::time::{Instant, timeout_at};
 
@@ -92,7 +92,7 @@ impl Client {
 
             match self.ask(servers[at], &request).await {
                 Ok(response) => {
-                    let mut current = self.current.lock().unwrap_or_else(PoisonError::into_inner);
+                    let mut current = self.current.lock();
                     if current.position != at {
                         current.position = at;
                         current.failback_at = Instant::now() + FAILBACK_INTERVAL;
@@ -117,7 +117,7 @@ impl Client {
 
     fn first_server(&self) -> usize {
         let now = Instant::now();
-        let mut current = self.current.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut current = self.current.lock();
         if now < current.failback_at {
             return current.position;
         }

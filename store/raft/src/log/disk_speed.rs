@@ -3,11 +3,12 @@
 //! A hung disk returns no error, and heartbeats do not touch the disk. Without this check, a leader would stay in
 //! place while nothing commits.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use leasehold_proto::histogram::Histogram;
+use parking_lot::Mutex;
 use tokio::sync::watch;
 
 /// Number of recent writes sampled.
@@ -93,29 +94,17 @@ impl DiskSpeed {
 
         let done = write();
         self.shared.started.store(0, Ordering::Relaxed);
-        self.shared
-            .recent
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .add(started.elapsed());
+        self.shared.recent.lock().add(started.elapsed());
         done
     }
 
     /// Recent write latency, excluding outliers.
     pub(crate) fn typical(&self) -> Duration {
-        self.shared
-            .recent
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .typical()
+        self.shared.recent.lock().typical()
     }
 
     pub(crate) fn metrics(&self) -> DiskMetrics {
-        let recent = self
-            .shared
-            .recent
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let recent = self.shared.recent.lock();
         DiskMetrics {
             writes: recent.all.clone(),
             typical: recent.typical(),

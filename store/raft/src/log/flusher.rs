@@ -4,11 +4,12 @@
 //! and the node shuts down.
 
 use std::io;
+use std::sync::Arc;
 use std::sync::mpsc::{Receiver, Sender, channel};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::{self, JoinHandle};
 
 use openraft::storage::IOFlushed;
+use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
 use super::disk_speed::DiskSpeed;
@@ -105,7 +106,7 @@ impl Flusher {
     /// Queues a write.
     pub(crate) fn submit(&self, write: Write, completion: Completion) {
         let job = Job { write, completion };
-        let queue = self.queue.lock().unwrap_or_else(PoisonError::into_inner);
+        let queue = self.queue.lock();
         let rejected = match queue.as_ref() {
             Some(sender) => sender.send(job).err().map(|error| error.0),
             None => Some(job),
@@ -126,18 +127,8 @@ impl Flusher {
 
     /// Drains the queue and stops the thread. Blocks.
     pub(crate) fn close(&self) {
-        drop(
-            self.queue
-                .lock()
-                .unwrap_or_else(PoisonError::into_inner)
-                .take(),
-        );
-        if let Some(thread) = self
-            .thread
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .take()
-        {
+        drop(self.queue.lock().take());
+        if let Some(thread) = self.thread.lock().take() {
             // If the thread panicked, waiters have already seen their senders dropped.
             drop(thread.join());
         }

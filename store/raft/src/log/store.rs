@@ -8,13 +8,14 @@ use std::collections::{BTreeMap, VecDeque};
 use std::fmt::Debug;
 use std::io;
 use std::ops::{Bound, RangeBounds};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use leasehold_proto::v1;
 use openraft::entry::RaftEntry;
 use openraft::storage::{IOFlushed, LogState, RaftLogReader, RaftLogStorage};
 use openraft::{OptionalSend, RaftTypeConfig};
+use parking_lot::Mutex;
 use prost::Message;
 
 use super::check::{self, OpenLogError};
@@ -129,17 +130,17 @@ pub(crate) struct OpenedLog {
 impl LogStore {
     /// The last index that the size limit allows to be purged.
     pub(crate) fn purgeable(&self) -> Option<u64> {
-        self.memory().segments.purgeable()
+        self.inner.memory.lock().segments.purgeable()
     }
 
     /// Whether the log must be purged even if a follower still needs it.
     pub(crate) fn is_full(&self) -> bool {
-        let memory = self.memory();
+        let memory = self.inner.memory.lock();
         memory.purged.map(|id| id.index) < memory.segments.ends.get(SEGMENTS_MAX - 1).copied()
     }
 
     pub(crate) fn last(&self) -> Option<LogId> {
-        self.memory().last
+        self.inner.memory.lock().last
     }
 
     /// Reads the whole log, checks it, and starts the flusher.
@@ -181,7 +182,7 @@ impl LogStore {
             disk_speed.clone(),
             move |last| {
                 progress.raise(last.saturating_add(1));
-                lock(&cache).shrink(progress.next_index());
+                cache.lock().shrink(progress.next_index());
             },
         )
         .map_err(|error| DiskError::system("starting the log writer thread", db.path(), &error))?;
@@ -223,13 +224,7 @@ impl LogStore {
     /// Drains queued writes, stops the flusher and releases the database. Blocks.
     pub(crate) fn close(&self) {
         self.inner.flusher.close();
-        drop(
-            self.inner
-                .db
-                .lock()
-                .unwrap_or_else(PoisonError::into_inner)
-                .take(),
-        );
+        drop(self.inner.db.lock().take());
     }
 
     pub(crate) fn synced(&self) -> Synced {
@@ -237,13 +232,9 @@ impl LogStore {
     }
 
     pub(crate) fn db(&self) -> Result<Arc<LogDb>, io::Error> {
-        let db = self.inner.db.lock().unwrap_or_else(PoisonError::into_inner);
+        let db = self.inner.db.lock();
         db.clone()
             .ok_or_else(|| io::Error::other("the log is closed"))
-    }
-
-    fn memory(&self) -> MutexGuard<'_, Memory> {
-        lock(&self.inner.memory)
     }
 
     /// Entries of `[from, to)` from memory or disk, at most `limit` bytes but at least one.
@@ -254,7 +245,7 @@ impl LogStore {
         // The cache has the newest entries. Unless it covers the start of the range, find where the
         // disk read ends.
         let disk_to = {
-            let memory = self.memory();
+            let memory = self.inner.memory.lock();
             let first = memory
                 .entries
                 .first_key_value()
@@ -295,7 +286,7 @@ impl LogStore {
 
         // Continue with the cached entries that follow.
         if !full {
-            let memory = self.memory();
+            let memory = self.inner.memory.lock();
             let mut bytes = found.iter().map(weight).sum();
             if disk_to < to {
                 for (index, entry) in memory.entries.range(disk_to..to) {
@@ -323,11 +314,6 @@ fn try_push(entry: Entry, found: &mut Vec<Entry>, bytes: &mut usize, limit: usiz
     *bytes = bytes.saturating_add(weight);
     found.push(entry);
     true
-}
-
-fn lock(memory: &Mutex<Memory>) -> MutexGuard<'_, Memory> {
-    // No panic can leave the data half changed, so a poisoned lock is safe to use.
-    memory.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 fn bounds(range: &impl RangeBounds<u64>) -> (u64, u64) {
@@ -371,7 +357,7 @@ impl RaftLogReader<Types> for LogStore {
     }
 
     async fn read_vote(&mut self) -> Result<Option<Vote>, io::Error> {
-        Ok(self.memory().vote)
+        Ok(self.inner.memory.lock().vote)
     }
 }
 
@@ -379,7 +365,7 @@ impl RaftLogStorage<Types> for LogStore {
     type LogReader = Self;
 
     async fn get_log_state(&mut self) -> Result<LogState<Types>, io::Error> {
-        let memory = self.memory();
+        let memory = self.inner.memory.lock();
         Ok(LogState {
             last_purged_log_id: memory.purged,
             last_log_id: memory.last,
@@ -396,7 +382,7 @@ impl RaftLogStorage<Types> for LogStore {
             .flusher
             .write(Write::Vote(bytes, vote.leader_id.term))
             .await?;
-        self.memory().vote = Some(*vote);
+        self.inner.memory.lock().vote = Some(*vote);
         Ok(())
     }
 
@@ -412,7 +398,7 @@ impl RaftLogStorage<Types> for LogStore {
             .collect();
 
         {
-            let mut memory = self.memory();
+            let mut memory = self.inner.memory.lock();
             for entry in entries {
                 memory
                     .segments
@@ -430,7 +416,7 @@ impl RaftLogStorage<Types> for LogStore {
     async fn truncate_after(&mut self, last_log_id: Option<LogId>) -> Result<(), io::Error> {
         let from = last_log_id.map_or(0, |id| id.index.saturating_add(1));
         {
-            let mut memory = self.memory();
+            let mut memory = self.inner.memory.lock();
             if memory.last.is_none_or(|last| last.index < from) {
                 return Ok(());
             }
@@ -455,7 +441,7 @@ impl RaftLogStorage<Types> for LogStore {
         }
 
         {
-            let mut memory = self.memory();
+            let mut memory = self.inner.memory.lock();
             if memory.purged >= Some(log_id) {
                 return Ok(());
             }

@@ -1,13 +1,14 @@
 //! An append stream to another node: encodes requests, decodes responses and enforces the response timeout.
 
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::{FutureExt, Stream, StreamExt};
 use leasehold_proto::v1;
 use leasehold_proto::v1::raft_append_answer::Result as WireResult;
 use openraft::raft::{AppendEntriesRequest, AppendError, AppendResult};
+use parking_lot::Mutex;
 use prost::Message;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
@@ -44,7 +45,7 @@ impl InFlight {
             match tokio::time::timeout(limit + self.transmit_time(), responses.next()).await {
                 Ok(response) => {
                     let response = response?;
-                    self.sizes().pop_front();
+                    self.sizes.lock().pop_front();
                     return Some(response);
                 }
                 Err(_) if was_pending => {
@@ -59,21 +60,17 @@ impl InFlight {
     }
 
     fn sent(&self, bytes: usize) {
-        self.sizes().push_back(bytes as u64);
+        self.sizes.lock().push_back(bytes as u64);
     }
 
     fn has_pending(&self) -> bool {
-        !self.sizes().is_empty()
+        !self.sizes.lock().is_empty()
     }
 
     /// Time needed to transmit the in-flight requests at the minimum bandwidth.
     fn transmit_time(&self) -> Duration {
-        let bytes: u64 = self.sizes().iter().sum();
+        let bytes: u64 = self.sizes.lock().iter().sum();
         Duration::from_millis(bytes.saturating_mul(1000) / MIN_BANDWIDTH)
-    }
-
-    fn sizes(&self) -> MutexGuard<'_, VecDeque<u64>> {
-        self.sizes.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -185,7 +182,7 @@ mod tests {
         assert_eq!(latency_ms(sent.next().await), 0);
         scaler.record_response("store-2", 300);
         assert_eq!(latency_ms(sent.next().await), 300);
-        assert_eq!(in_flight.sizes().len(), 2);
+        assert_eq!(in_flight.sizes.lock().len(), 2);
     }
 
     #[tokio::test]

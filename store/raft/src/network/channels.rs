@@ -3,10 +3,11 @@
 //! Heartbeats use a separate connection, so that snapshots and large batches cannot delay them.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use leasehold_proto_grpc::services::raft_client::RaftClient;
+use parking_lot::{Mutex, MutexGuard};
 use tonic::Status;
 use tonic::transport::Channel;
 
@@ -90,10 +91,7 @@ impl NodeChannels {
     }
 
     pub(crate) fn election(&self) -> MutexGuard<'_, Election> {
-        self.inner
-            .election
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
+        self.inner.election.lock()
     }
 
     pub(crate) fn roster(&self) -> &Roster {
@@ -163,11 +161,7 @@ impl NodeChannels {
 
     pub(crate) fn channel(&self, node: &NodeAddress, purpose: Purpose) -> Result<Channel, Status> {
         let node = &self.resolve(node);
-        let mut channels = self
-            .inner
-            .channels
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let mut channels = self.inner.channels.lock();
         let key = (node.name.clone(), purpose);
         if let Some((address, channel)) = channels.get(&key)
             && address == node

@@ -2,10 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use leasehold_proto::v1::ProcessInfo;
+use parking_lot::Mutex;
 use tokio::sync::watch;
 use tonic::Status;
 
@@ -33,7 +33,7 @@ pub(crate) struct Peers {
 impl Peers {
     /// Records that this node, as the leader of `term`, is sending its log up to `last`.
     pub(crate) fn record_sent(&self, term: u64, last: Option<LogId>) {
-        let mut sent = self.sent.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut sent = self.sent.lock();
         *sent = (*sent).max(Some((term, last.map_or(0, |id| id.index))));
     }
 
@@ -41,7 +41,7 @@ impl Peers {
     /// together with its memory. It may since have written other entries with the same terms and indexes, which Raft
     /// would treat as identical.
     pub(crate) fn check_remembered(&self, id: LogId) -> Result<(), Status> {
-        let sent = *self.sent.lock().unwrap_or_else(PoisonError::into_inner);
+        let sent = *self.sent.lock();
         if sent.is_some_and(|(term, index)| id.leader_id.term == term && id.index > index) {
             self.is_reverted.store(true, Ordering::Relaxed);
         }
@@ -59,24 +59,18 @@ impl Peers {
     }
 
     pub(crate) fn set_format(&self, raft_id: u64, format: u32) {
-        self.formats
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .insert(raft_id, format);
+        self.formats.lock().insert(raft_id, format);
     }
 
     /// The newest payload format that a node supports; 0 if it has not responded yet or its release does not report
     /// one.
     pub(crate) fn format_of(&self, raft_id: u64) -> u32 {
-        let formats = self.formats.lock().unwrap_or_else(PoisonError::into_inner);
+        let formats = self.formats.lock();
         formats.get(&raft_id).copied().unwrap_or(0)
     }
 
     pub(crate) fn set_process(&self, name: &str, reported: Option<&ProcessInfo>) {
-        let mut processes = self
-            .processes
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let mut processes = self.processes.lock();
         if reported.is_none() || processes.get(name) != reported {
             processes.insert(name.to_owned(), ProcessInfo::sanitized(reported));
         }
@@ -84,20 +78,17 @@ impl Peers {
 
     /// The last reported process information, by node name.
     pub(crate) fn processes(&self) -> BTreeMap<String, ProcessInfo> {
-        self.processes
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .clone()
+        self.processes.lock().clone()
     }
 
     pub(crate) fn record_failure(&self, name: &str, why: String) {
-        let mut failures = self.failures.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut failures = self.failures.lock();
         failures.insert(name.to_owned(), (why, Instant::now()));
     }
 
     /// Recent RPC errors, by node name.
     pub(crate) fn failures(&self) -> BTreeMap<String, String> {
-        let failures = self.failures.lock().unwrap_or_else(PoisonError::into_inner);
+        let failures = self.failures.lock();
         let fresh = failures
             .iter()
             .filter(|(_, (_, at))| at.elapsed() < clock::real(ERROR_TTL));

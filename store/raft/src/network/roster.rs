@@ -7,10 +7,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::PathBuf;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use leasehold_proto::v1;
+use parking_lot::{Mutex, MutexGuard};
 use serde::{Deserialize, Serialize};
 
 use crate::config::{NodeAddress, NodeConfig};
@@ -83,7 +83,7 @@ impl Roster {
 
     /// Writes the file. Blocks.
     pub(crate) fn save(&self) -> io::Result<()> {
-        let path = self.file.lock().unwrap_or_else(PoisonError::into_inner);
+        let path = self.file.lock();
         let text = serde_json::to_vec_pretty(&self.state().saved)?;
 
         let temp = path.with_extension("next");
@@ -278,7 +278,7 @@ impl Roster {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.state.lock();
         state.callers.retain(|_, (_, at)| at.elapsed() < CALLER_TTL);
         state
     }

@@ -5,8 +5,9 @@
 //! a request.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
 
 use crate::clock;
 use crate::config::Timing;
@@ -57,23 +58,29 @@ impl TimeoutScaler {
 
     /// This node's write latency, sent in responses.
     pub(crate) fn own_ms(&self) -> u32 {
-        millis(self.speeds().own)
+        millis(self.speeds.lock().own)
     }
 
     /// The highest write latency of this node and those that responded to it, sent in requests.
     pub(crate) fn slowest_ms(&self) -> u32 {
-        let speeds = self.speeds();
+        let speeds = self.speeds.lock();
         millis(speeds.own.max(slowest(&speeds.from_responses)))
     }
 
     pub(crate) fn record_response(&self, node: &str, write_ms: u32) {
         let report = (Duration::from_millis(write_ms.into()), Instant::now());
-        self.speeds().from_responses.insert(node.to_owned(), report);
+        self.speeds
+            .lock()
+            .from_responses
+            .insert(node.to_owned(), report);
     }
 
     pub(crate) fn record_request(&self, node: &str, slowest_ms: u32) {
         let report = (Duration::from_millis(slowest_ms.into()), Instant::now());
-        self.speeds().from_requests.insert(node.to_owned(), report);
+        self.speeds
+            .lock()
+            .from_requests
+            .insert(node.to_owned(), report);
     }
 
     /// Samples the local disk and moves the clock one step towards the target rate. Steps are small, so that
@@ -102,7 +109,7 @@ impl TimeoutScaler {
     }
 
     fn target_percent(&self, disk_speed: &DiskSpeed) -> u32 {
-        let mut speeds = self.speeds();
+        let mut speeds = self.speeds.lock();
         speeds.own = disk_speed.typical();
         percent_for(
             speeds
@@ -115,7 +122,7 @@ impl TimeoutScaler {
 
     /// Warns if the local disk is slow enough to require scaling, and logs its recovery.
     fn log_slow_disk(&self, target_percent: u32) {
-        let mut speeds = self.speeds();
+        let mut speeds = self.speeds.lock();
         let own = percent_for(speeds.own, self.timing);
 
         if own > clock::NORMAL
@@ -146,10 +153,6 @@ impl TimeoutScaler {
                 "the data directory's disk is fast enough again"
             );
         }
-    }
-
-    fn speeds(&self) -> std::sync::MutexGuard<'_, DiskSpeeds> {
-        self.speeds.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

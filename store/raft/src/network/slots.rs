@@ -3,8 +3,9 @@
 //! At the limit, a new stream cancels the oldest, which is most likely left over from a broken connection.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
 
 /// What a stream is for.
@@ -52,7 +53,7 @@ pub(crate) struct Slot {
 
 impl Slots {
     pub(crate) fn acquire(&self, caller: &str, kind: StreamKind) -> Slot {
-        let mut guard = self.open.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut guard = self.open.lock();
         guard.last_number += 1;
         let number = guard.last_number;
         let key = (caller.to_owned(), kind);
@@ -76,11 +77,7 @@ impl Slots {
 
 impl Drop for Slot {
     fn drop(&mut self) {
-        let mut guard = self
-            .slots
-            .open
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let mut guard = self.slots.open.lock();
         let Some(streams) = guard.streams.get_mut(&self.key) else {
             return;
         };
@@ -115,6 +112,6 @@ mod tests {
         let again = slots.acquire("b", StreamKind::Snapshot);
         assert!(snapshot.cancel.is_cancelled() && !again.cancel.is_cancelled());
         drop((taken, other, snapshot, again, newest));
-        assert!(slots.open.lock().unwrap().streams.is_empty());
+        assert!(slots.open.lock().streams.is_empty());
     }
 }

@@ -9,7 +9,7 @@
 
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Instant;
 
 use bytes::Bytes;
@@ -17,6 +17,7 @@ use futures::{Stream, TryStreamExt};
 use leasehold_store_core::row::Rows;
 use openraft::OptionalSend;
 use openraft::storage::{EntryResponder, RaftSnapshotBuilder, RaftStateMachine, Snapshot};
+use parking_lot::Mutex;
 
 use super::fetches::Fetches;
 use super::snapshot::{self, Checkpoint, Received, SnapshotData, StagingDb};
@@ -52,7 +53,7 @@ impl Disk {
         let mark = self.writer.checkpoint(&path)?;
         let checkpoint = Arc::new(Checkpoint::new(path, mark, self.limits));
 
-        let mut current = self.current.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut current = self.current.lock();
         let newer = current
             .as_ref()
             .is_none_or(|old| old.meta.last_log_id <= checkpoint.meta.last_log_id);
@@ -263,11 +264,7 @@ impl RaftStateMachine<Types> for ReplicatedStateMachine {
     }
 
     async fn get_current_snapshot(&mut self) -> Result<Option<OurSnapshot>, io::Error> {
-        let current = self
-            .disk
-            .current
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let current = self.disk.current.lock();
         Ok(current.as_ref().map(snapshot_of))
     }
 }

@@ -3,8 +3,10 @@
 //! After each snapshot, `trim` purges entries that a node still fetching the previous snapshot needs next. In a busy
 //! cluster, that node would otherwise receive one snapshot after another.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Instant;
+
+use parking_lot::Mutex;
 
 /// Tracks outgoing snapshot transfers.
 #[derive(Debug, Default)]
@@ -29,7 +31,7 @@ impl Fetches {
     /// Registers a transfer. Call it only once data is flowing, so that an unreachable node cannot postpone
     /// snapshots.
     pub(crate) fn start(self: &Arc<Self>) -> Fetch {
-        self.state().in_flight += 1;
+        self.0.lock().in_flight += 1;
         Fetch {
             fetches: Arc::clone(self),
             started: Instant::now(),
@@ -38,7 +40,7 @@ impl Fetches {
 
     /// Whether this node may make a snapshot now.
     pub(crate) fn allow_new(&self, now: Instant) -> bool {
-        let state = self.state();
+        let state = self.0.lock();
         let is_log_needed =
             state.in_flight > 0 || state.catch_up_until.is_some_and(|until| now < until);
         !is_log_needed || state.is_log_full
@@ -46,11 +48,7 @@ impl Fetches {
 
     /// Nothing is postponed while the log is full.
     pub(crate) fn set_log_full(&self, is_full: bool) {
-        self.state().is_log_full = is_full;
-    }
-
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock().is_log_full = is_full;
     }
 }
 
@@ -59,14 +57,14 @@ impl Fetch {
     /// were written, so the duration of the transfer is enough time to catch up.
     pub(crate) fn complete(&self) {
         let until = Instant::now() + self.started.elapsed();
-        let mut state = self.fetches.state();
+        let mut state = self.fetches.0.lock();
         state.catch_up_until = state.catch_up_until.max(Some(until));
     }
 }
 
 impl Drop for Fetch {
     fn drop(&mut self) {
-        self.fetches.state().in_flight -= 1;
+        self.fetches.0.lock().in_flight -= 1;
     }
 }
 

@@ -5,11 +5,12 @@
 //! after a failure.
 
 use std::path::Path;
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use leasehold_store_core::row::Rows;
+use parking_lot::{Condvar, Mutex};
 use tokio::sync::Notify;
 
 use crate::codec::StateMark;
@@ -86,7 +87,7 @@ impl StateWriter {
         loop {
             let drained = self.shared.drained.notified();
             {
-                let mut pending = self.shared.pending();
+                let mut pending = self.shared.pending.lock();
                 if let Some(error) = &pending.failed {
                     return Err(error.clone());
                 }
@@ -109,7 +110,7 @@ impl StateWriter {
 
     /// Writes and syncs pending rows, then creates a checkpoint in `target` and returns its mark. Blocks.
     pub(crate) fn checkpoint(&self, target: &Path) -> Result<StateMark, DiskError> {
-        let guard = self.shared.db();
+        let guard = self.shared.db.lock();
         let Some(db) = guard.as_ref() else {
             let detail = "the state database is closed".to_owned();
             return Err(DiskError::Other {
@@ -127,7 +128,7 @@ impl StateWriter {
 
     /// Writes pending rows and returns the database. Blocks.
     pub(crate) fn current_db(&self) -> Result<Option<Arc<StateDb>>, DiskError> {
-        let guard = self.shared.db();
+        let guard = self.shared.db.lock();
         let Some(db) = guard.as_ref() else {
             return Ok(None);
         };
@@ -137,8 +138,8 @@ impl StateWriter {
 
     /// Replaces the database, discards pending rows and returns the old database. Blocks.
     pub(crate) fn replace(&self, db: StateDb, mark: &StateMark) -> Option<Arc<StateDb>> {
-        let mut current = self.shared.db();
-        let mut pending = self.shared.pending();
+        let mut current = self.shared.db.lock();
+        let mut pending = self.shared.pending.lock();
         pending.rows = Vec::new();
         pending.bytes = 0;
         pending.mark = None;
@@ -151,14 +152,10 @@ impl StateWriter {
 
     /// Writes and syncs pending rows, and stops the thread. Blocks.
     pub(crate) fn close(&self) {
-        self.shared.pending().closing = true;
+        self.shared.pending.lock().closing = true;
         self.shared.wake.notify_one();
 
-        let thread = self
-            .thread
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .take();
+        let thread = self.thread.lock().take();
         let Some(thread) = thread else { return };
         if thread.join().is_err() {
             self.shared
@@ -167,7 +164,7 @@ impl StateWriter {
             return;
         }
 
-        let Some(db) = self.shared.db().take() else {
+        let Some(db) = self.shared.db.lock().take() else {
             return;
         };
         if let Err(error) = self
@@ -187,14 +184,6 @@ impl StateWriter {
 }
 
 impl Shared {
-    fn db(&self) -> MutexGuard<'_, Option<Arc<StateDb>>> {
-        self.db.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn pending(&self) -> MutexGuard<'_, Pending> {
-        self.pending.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Whether the next entry has to wait for the writer.
     fn is_urgent(&self, pending: &Pending) -> bool {
         pending.bytes >= self.batch_bytes || self.side.as_ref().is_some_and(|side| side.is_behind())
@@ -204,12 +193,9 @@ impl Shared {
         // Ends when closing, or after a failure.
         loop {
             {
-                let mut pending = self.pending();
+                let mut pending = self.pending.lock();
                 while pending.mark.is_none() && !pending.closing {
-                    pending = self
-                        .wake
-                        .wait(pending)
-                        .unwrap_or_else(PoisonError::into_inner);
+                    self.wake.wait(&mut pending);
                 }
                 if pending.closing {
                     return;
@@ -217,19 +203,21 @@ impl Shared {
             }
 
             {
-                let guard = self.db();
+                let guard = self.db.lock();
                 let Some(db) = guard.as_ref() else { return };
                 if self.write_pending(db).is_err() {
                     return;
                 }
             }
 
-            let pending = self.pending();
+            let mut pending = self.pending.lock();
             if !pending.closing {
                 // Closing or more rows may end the wait early. No row is lost in either case.
-                drop(self.wake.wait_timeout_while(pending, PAUSE, |pending| {
-                    !pending.closing && !self.is_urgent(pending)
-                }));
+                self.wake.wait_while_for(
+                    &mut pending,
+                    |pending| !pending.closing && !self.is_urgent(pending),
+                    PAUSE,
+                );
             }
         }
     }
@@ -237,7 +225,7 @@ impl Shared {
     /// Writes pending rows in one batch. The caller holds `db`.
     fn write_pending(&self, db: &StateDb) -> Result<(), DiskError> {
         let (rows, mark) = {
-            let mut pending = self.pending();
+            let mut pending = self.pending.lock();
             if let Some(error) = &pending.failed {
                 return Err(error.clone());
             }
@@ -258,7 +246,7 @@ impl Shared {
 
         if let Err(error) = &result {
             self.stop.trigger(error.to_string());
-            self.pending().failed = Some(error.clone());
+            self.pending.lock().failed = Some(error.clone());
         }
         self.drained.notify_waiters();
         result
@@ -274,7 +262,7 @@ impl Shared {
             }
             Err(error) => {
                 self.stop.trigger(error.to_string());
-                self.pending().failed = Some(error.clone());
+                self.pending.lock().failed = Some(error.clone());
                 Err(error)
             }
         }

@@ -47,7 +47,8 @@ impl Block {
         mut fill: impl FnMut(T, &mut Change),
     ) -> Vec<Self> {
         let mut blocks: Vec<Self> = Vec::new();
-        let (mut previous, mut change) = (&mut Change::default(), &mut Change::default());
+        let mut previous = &mut Change::default();
+        let mut change = &mut Change::default();
         for item in items {
             fill(item, change);
             let id = Self::id_of(ChangeId::of(change));
@@ -56,10 +57,8 @@ impl Block {
                 last => {
                     let (bytes, hashes) =
                         last.map_or((256, 8), |last| (last.bytes.len(), last.hashes.len()));
-                    let (bytes, hashes) = (
-                        Vec::with_capacity(bytes + bytes / 8),
-                        Vec::with_capacity(hashes),
-                    );
+                    let bytes = Vec::with_capacity(bytes + bytes / 8);
+                    let hashes = Vec::with_capacity(hashes);
                     let mut block = Self {
                         id,
                         bytes,
@@ -114,7 +113,8 @@ fn fields(change: &Change) -> Fields<'_> {
     let Some(holder) = &change.holder else {
         return Fields::default();
     };
-    let (prefix, path) = (holder.prefix.as_ref(), holder.path.as_ref());
+    let prefix = holder.prefix.as_ref();
+    let path = holder.path.as_ref();
     let flags = (u64::from(change.is_inherited) * IS_INHERITED)
         | path.map_or(0, |_| HAS_PATH)
         | prefix.map_or(0, |prefix| {
@@ -214,8 +214,10 @@ pub(super) fn decode(
     bytes: &[u8],
     subject: Option<Subject<'_>>,
 ) -> Option<Vec<Change>> {
-    let (mut input, mut changes) = (Reader(bytes), Vec::new());
-    let (mut numbers, mut strings) = ([0; NUMBERS], <[Vec<u8>; STRINGS]>::default());
+    let mut input = Reader(bytes);
+    let mut changes = Vec::new();
+    let mut numbers = [0; NUMBERS];
+    let mut strings = <[Vec<u8>; STRINGS]>::default();
     while !input.0.is_empty() {
         input.numbers(&mut numbers)?;
         strings

@@ -2,10 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
-use std::sync::{Mutex, PoisonError};
 
 use leasehold_proto::v1::{Change, HistoryMark, OutgoingChanges};
 use leasehold_store_raft::rocks::{DiskError, HistoryBatch, HistoryDb};
+use parking_lot::Mutex;
 use prost::Message;
 
 use super::block::{self, Block};
@@ -36,7 +36,8 @@ impl Database {
     }
 
     pub(crate) fn mark(&self) -> Result<HistoryMark, DiskError> {
-        let (own, mut mark) = (self.mark_at(MARK_KEY)?, self.mark_at(LEGACY_MARK_KEY)?);
+        let own = self.mark_at(MARK_KEY)?;
+        let mut mark = self.mark_at(LEGACY_MARK_KEY)?;
         if own != HistoryMark::default() && mark.index == 0 {
             return Ok(HistoryMark {
                 next_outgoing: mark.next_outgoing,
@@ -91,7 +92,8 @@ impl Database {
         };
         batch.put(meta, LEGACY_MARK_KEY, &legacy.encode_to_vec());
         batch.put(meta, MARK_KEY, &mark.encode_to_vec());
-        let mut unsorted = self.unsorted.lock().unwrap_or_else(PoisonError::into_inner);
+
+        let mut unsorted = self.unsorted.lock();
         let after = index::add(&self.db, &mut batch, blocks, unsorted.take())?;
         self.db.write(batch, !blocks.is_empty())?;
         *unsorted = Some(after);
@@ -100,7 +102,8 @@ impl Database {
 
     /// Removes the changes that are already stored, and returns the blocks that add the others.
     pub(crate) fn blocks_to_add(&self, changes: &mut Vec<Change>) -> Result<Vec<Block>, DiskError> {
-        let (column, mut blocks) = (self.db.changes()?, Vec::new());
+        let column = self.db.changes()?;
+        let mut blocks = Vec::new();
         let mut by_block = BTreeMap::<_, Vec<_>>::new();
         for change in changes.drain(..).filter(|change| change.holder.is_some()) {
             by_block
@@ -109,7 +112,8 @@ impl Database {
                 .push(change);
         }
         for (id, offered) in by_block {
-            let (key, known_len) = (id.key(Table::Blocks), changes.len());
+            let key = id.key(Table::Blocks);
+            let known_len = changes.len();
             let mut all = self.decode(&key, &column.get(&key)?.unwrap_or_default(), None)?;
             for change in offered {
                 if let Err(at) = all.binary_search_by_key(&change.place, |stored| stored.place)
@@ -134,7 +138,8 @@ impl Database {
         from: ChangeId,
         mut visit: impl FnMut(Change) -> bool,
     ) -> Result<(), DiskError> {
-        let (column, first) = (self.db.changes()?, Block::id_of(from).key(Table::Blocks));
+        let column = self.db.changes()?;
+        let first = Block::id_of(from).key(Table::Blocks);
         self.each_day(from.at_unix_ms, |day| {
             let rows = column.rows(&Table::Blocks.key(day, &[]), &first);
             let blocks =
@@ -152,7 +157,8 @@ impl Database {
         from_unix_ms: u64,
         mut visit: impl FnMut(Change) -> bool,
     ) -> Result<(), DiskError> {
-        let (column, lookup) = (self.db.changes()?, Lookup::new(&self.db, subject.hash())?);
+        let column = self.db.changes()?;
+        let lookup = Lookup::new(&self.db, subject.hash())?;
         self.each_day(from_unix_ms, |day| {
             let locations = lookup.on_day(&self.db, day)?;
             let times: BTreeSet<_> = locations
@@ -245,8 +251,9 @@ impl Database {
         if self.first_day(0)?.is_none_or(|first| first >= end) {
             return Ok(());
         }
+
         // Sorting moves the index entries to their days.
-        let mut unsorted = self.unsorted.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut unsorted = self.unsorted.lock();
         let mut batch = HistoryBatch::default();
         *unsorted = None;
         index::add(&self.db, &mut batch, &[], None)?;

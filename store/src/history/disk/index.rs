@@ -71,7 +71,9 @@ pub(super) fn add(
     blocks: &[Block],
     before: Option<Unsorted>,
 ) -> Result<Unsorted, DiskError> {
-    let (meta, changes) = (db.meta()?, db.changes()?);
+    let meta = db.meta()?;
+    let changes = db.changes()?;
+
     let mut days = BTreeMap::<u32, Vec<Entry>>::new();
     for block in blocks {
         let location = Location::of(block.id);

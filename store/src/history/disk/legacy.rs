@@ -41,7 +41,8 @@ pub(super) fn changes_of(
             .map(|len| Table::LegacyClients.key(day, &[&[len], duid].concat())),
         Subject::Alias(_) => None,
     };
-    let (column, id_at) = (db.changes()?, start.as_ref().map_or(0, Vec::len));
+    let column = db.changes()?;
+    let id_at = start.as_ref().map_or(0, Vec::len);
     let read = move |index_key: &[u8]| -> Result<Option<Change>, DiskError> {
         let key = Table::LegacyChanges.key(day, &index_key[id_at..]);
         // Its day may have been dropped meanwhile.

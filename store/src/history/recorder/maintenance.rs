@@ -2,17 +2,18 @@
 
 use leasehold_store_raft::rocks::DiskError;
 
-use super::{History, HistoryMetrics, Summary, locked};
+use super::{History, HistoryMetrics, Summary};
 use crate::history::disk::DAY_MS;
 
 impl History {
     /// Deletes the days older than `keep`. Blocks.
     pub fn drop_old(&self, now_unix_ms: u64) -> Result<(), DiskError> {
         let retained_from = self.retained_from(now_unix_ms);
-        let guard = locked(&self.write_lock);
+        let guard = self.write_lock.lock();
+
         // Deleted days must count as missing if `keep` is raised later.
         let first_day = retained_from - retained_from % DAY_MS;
-        let mut summary = locked(&self.summary);
+        let mut summary = self.summary.lock();
         summary
             .mark
             .recorded
@@ -25,6 +26,7 @@ impl History {
             .outages
             .retain(|outage| outage.until_unix_ms >= first_day);
         drop((summary, guard));
+
         self.db()?.drop_before(retained_from)
     }
 
@@ -37,7 +39,8 @@ impl History {
         let (Some(lines), Ok(db)) = (&self.lines, self.db()) else {
             return false;
         };
-        let mut cursor = locked(&self.lines_cursor);
+
+        let mut cursor = self.lines_cursor.lock();
         let mut write = || -> Result<bool, Box<dyn std::error::Error>> {
             let Some((number, changes)) = db.outgoing(cursor.0)? else {
                 return Ok(false);
@@ -53,7 +56,8 @@ impl History {
                 lines.path().display()
             )
         });
-        let before = std::mem::replace(&mut *locked(&self.lines_error), written.clone().err());
+
+        let before = std::mem::replace(&mut *self.lines_error.lock(), written.clone().err());
         if let (Err(problem), None) = (&written, before) {
             // Log reference: Lease history lines cannot be written to `file` or `syslog` and are queued on
             // disk. Check the path, its permissions and the syslog service.
@@ -68,10 +72,10 @@ impl History {
             written,
             write_error,
             ..
-        } = locked(&self.summary).clone();
+        } = self.summary.lock().clone();
         let problems = write_error
             .into_iter()
-            .chain(locked(&self.lines_error).clone())
+            .chain(self.lines_error.lock().clone())
             .collect();
         HistoryMetrics {
             written,

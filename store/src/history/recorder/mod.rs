@@ -5,7 +5,7 @@ mod queries;
 
 use std::fs::DirBuilder;
 use std::os::unix::fs::DirBuilderExt;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use leasehold_model::network::Network;
 use leasehold_proto::v1::{self, HistoryMark};
@@ -14,6 +14,7 @@ use leasehold_store_formats::history_record::{self, Clocks};
 use leasehold_store_formats::wall_clock::WallClock;
 use leasehold_store_raft::SideRecord;
 use leasehold_store_raft::rocks::{DiskError, Space};
+use parking_lot::Mutex;
 
 use super::config::{HistoryConfig, HistoryError};
 use super::disk::{Block, Database};
@@ -79,10 +80,6 @@ pub struct History {
     lines_error: Mutex<Option<String>>,
 }
 
-fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 impl History {
     /// Opens or creates the history in a directory that only its owner can read. Blocks.
     pub fn open(config: HistoryConfig) -> Result<Self, HistoryError> {
@@ -102,6 +99,7 @@ impl History {
             DiskError::Damaged { .. } => HistoryError::Damaged(error),
             error => HistoryError::Disk(error),
         })?;
+
         Ok(Self {
             config,
             db: Mutex::new(Some(Arc::new(db))),
@@ -119,7 +117,7 @@ impl History {
 
     /// Closes the database once current readers have finished.
     pub fn close(&self) {
-        let db = locked(&self.db).take();
+        let db = self.db.lock().take();
         drop(db);
     }
 
@@ -136,7 +134,8 @@ impl History {
             history_record::fill(change, network.as_deref(), clocks, &wall_clock, into);
             (into.index, into.place) = (position.1, place);
         });
-        let mut queue = locked(&self.queue);
+
+        let mut queue = self.queue.lock();
         queue.bytes += size_of::<Unsaved>() + blocks.iter().map(Block::size).sum::<usize>();
         queue.items.push(Unsaved::Applied {
             position,
@@ -147,33 +146,37 @@ impl History {
 
     /// Records that the machine resumes from the state at this incarnation and log index.
     pub fn loaded(&self, position: (u32, u64)) {
-        locked(&self.queue).items.push(Unsaved::Loaded(position));
+        self.queue.lock().items.push(Unsaved::Loaded(position));
     }
 
     /// Stores a page of history from another node or a backup. Idempotent. Blocks.
     pub(crate) fn backfill(&self, page: v1::HistoryPage) -> Result<(), String> {
-        let _guard = locked(&self.write_lock);
-        let mut summary = locked(&self.summary).clone();
+        let _guard = self.write_lock.lock();
+        let mut summary = self.summary.lock().clone();
+
         let db = self.db().map_err(|error| error.to_string())?;
         let mut changes = page.changes;
         let blocks = db
             .blocks_to_add(&mut changes)
             .map_err(|error| error.to_string())?;
         summary.written += changes.len() as u64;
+
         // A new node writes no lines for changes that predate it.
         let lines_from = self
             .lines
             .as_ref()
             .map_or(0, |_| summary.mark.lines_from_unix_ms);
         changes.retain(|change| (1..=change.at_unix_ms).contains(&lines_from));
+
         for span in page.complete {
             spans::add(&mut summary.mark.recorded, span);
         }
         for span in page.outages {
             spans::add(&mut summary.mark.outages, span);
         }
+
         self.write(&blocks, changes, &mut summary.mark)?;
-        *locked(&self.summary) = summary;
+        *self.summary.lock() = summary;
         Ok(())
     }
 
@@ -195,14 +198,10 @@ impl History {
     }
 
     fn db(&self) -> Result<Arc<Database>, DiskError> {
-        let (path, detail) = (
-            self.config.dir.clone(),
-            "the node is shutting down".to_owned(),
-        );
-        locked(&self.db).clone().ok_or(DiskError::Other {
+        self.db.lock().clone().ok_or_else(|| DiskError::Other {
             operation: "accessing the lease history",
-            path,
-            detail,
+            path: self.config.dir.clone(),
+            detail: "the node is shutting down".to_owned(),
         })
     }
 }
@@ -211,13 +210,16 @@ impl Summary {
     /// Advances the mark past an entry. Returns true if the entry is already recorded and is being replayed after a
     /// restart.
     fn advance(&mut self, (incarnation, index): (u32, u64), clocks: Clocks) -> bool {
-        let (at_unix_ms, time_ms) = (clocks.unix_ms, clocks.time.as_millis());
+        let at_unix_ms = clocks.unix_ms;
+        let time_ms = clocks.time.as_millis();
         let mark = &mut self.mark;
         let is_same_log = incarnation == mark.incarnation;
         let is_replay = is_same_log && index <= mark.index && at_unix_ms <= mark.at_unix_ms;
+
         if mark.lines_from_unix_ms == 0 {
             mark.lines_from_unix_ms = at_unix_ms;
         }
+
         if !is_replay {
             // A clock was ahead. Times after this entry are still in the future, so they must not count as covered.
             if at_unix_ms < mark.at_unix_ms {
@@ -228,13 +230,16 @@ impl Summary {
                     }
                 }
             }
+
             let elapsed_ms =
                 time_ms.saturating_sub(std::mem::replace(&mut mark.cluster_time_ms, time_ms));
+
             // Only other nodes can locate an outage among entries that this node missed.
             let is_next = mark.at_unix_ms > 0 && (self.is_contiguous || !is_same_log);
             if is_next && at_unix_ms.saturating_sub(mark.at_unix_ms) >= elapsed_ms + OUTAGE_MIN_MS {
                 spans::add(&mut mark.outages, span(mark.at_unix_ms, at_unix_ms));
             }
+
             // Clusters can share an incarnation, but within one log the index always increases.
             let last = if self.is_contiguous && is_same_log && index > mark.index {
                 mark.at_unix_ms
@@ -242,8 +247,11 @@ impl Summary {
                 at_unix_ms
             };
             spans::add(&mut mark.recorded, span(last.min(at_unix_ms), at_unix_ms));
-            (mark.incarnation, mark.index, mark.at_unix_ms) = (incarnation, index, at_unix_ms);
+            mark.incarnation = incarnation;
+            mark.index = index;
+            mark.at_unix_ms = at_unix_ms;
         }
+
         self.is_contiguous = true;
         is_replay
     }
@@ -251,13 +259,15 @@ impl Summary {
 
 impl SideRecord for History {
     fn save(&self) {
-        let _guard = locked(&self.write_lock);
-        let items = std::mem::take(&mut *locked(&self.queue)).items;
+        let _guard = self.write_lock.lock();
+        let items = std::mem::take(&mut *self.queue.lock()).items;
         if items.is_empty() {
             return;
         }
-        let mut summary = locked(&self.summary).clone();
-        let (mut all, mut outgoing) = (Vec::new(), Vec::new());
+
+        let mut summary = self.summary.lock().clone();
+        let mut all = Vec::new();
+        let mut outgoing = Vec::new();
         for item in items {
             match item {
                 Unsaved::Loaded((incarnation, index)) => {
@@ -281,16 +291,17 @@ impl SideRecord for History {
                 }
             }
         }
+
         match self.write(&all, outgoing, &mut summary.mark) {
             Ok(()) => {
-                *locked(&self.summary) = Summary {
+                *self.summary.lock() = Summary {
                     write_error: None,
                     ..summary
                 }
             }
             Err(why) => {
                 let problem = format!("cannot write the lease history: {why}");
-                let mut summary = locked(&self.summary);
+                let mut summary = self.summary.lock();
                 summary.is_contiguous = false;
                 if summary.write_error.replace(problem.clone()).is_none() {
                     // Log reference: The node cannot write the lease history, usually because the disk is
@@ -303,7 +314,7 @@ impl SideRecord for History {
     }
 
     fn is_behind(&self) -> bool {
-        locked(&self.queue).bytes >= UNSAVED_BYTES_MAX
+        self.queue.lock().bytes >= UNSAVED_BYTES_MAX
     }
 }
 

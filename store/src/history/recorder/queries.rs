@@ -7,7 +7,7 @@ use leasehold_proto::v1::{self, TimeSpan};
 use leasehold_store_formats::assignments::{Assignments, HistoryQuery};
 use leasehold_store_raft::rocks::DiskError;
 
-use super::{History, Summary, locked};
+use super::{History, Summary};
 use crate::history::disk::{ChangeId, Subject};
 use crate::history::spans::{self, span};
 
@@ -20,7 +20,7 @@ impl History {
     pub(super) fn retained_from(&self, now_unix_ms: u64) -> u64 {
         let keep_ms = u64::try_from(self.config.keep.as_millis()).unwrap_or(u64::MAX);
         now_unix_ms
-            .min(locked(&self.summary).mark.at_unix_ms)
+            .min(self.summary.lock().mark.at_unix_ms)
             .saturating_sub(keep_ms)
     }
 
@@ -38,7 +38,8 @@ impl History {
             mark,
             is_contiguous,
             ..
-        } = locked(&self.summary).clone();
+        } = self.summary.lock().clone();
+
         let mut recorded = mark.recorded;
         recorded.retain(|span| span.until_unix_ms >= retained_from);
         for span in &mut recorded {
@@ -47,6 +48,7 @@ impl History {
         if is_current && is_contiguous {
             spans::add(&mut recorded, span(mark.at_unix_ms, u64::MAX));
         }
+
         let during = during.unwrap_or(span(
             recorded.first().map_or(0, |s| s.from_unix_ms),
             u64::MAX,
@@ -65,7 +67,9 @@ impl History {
     /// Start time of the history.
     #[must_use]
     pub fn recorded_from(&self, now_unix_ms: u64) -> u64 {
-        let first = locked(&self.summary)
+        let first = self
+            .summary
+            .lock()
             .mark
             .recorded
             .first()
@@ -78,7 +82,7 @@ impl History {
     /// Returns the store outages that overlap or adjoin any of these periods.
     #[must_use]
     pub fn outages(&self, during: &[TimeSpan]) -> Vec<TimeSpan> {
-        let mut outages = locked(&self.summary).mark.outages.clone();
+        let mut outages = self.summary.lock().mark.outages.clone();
         outages.retain(|outage| during.iter().any(|span| spans::overlap(*span, *outage)));
         outages
     }
@@ -86,7 +90,7 @@ impl History {
     /// Returns the gaps between the start of the retention period and the last record.
     #[must_use]
     pub(crate) fn gaps_to_backfill(&self, now_unix_ms: u64) -> Vec<TimeSpan> {
-        let last = locked(&self.summary).mark.at_unix_ms;
+        let last = self.summary.lock().mark.at_unix_ms;
         self.missing(
             Some(span(self.retained_from(now_unix_ms), last)),
             last,
@@ -109,7 +113,7 @@ impl History {
         let subjects = match query {
             HistoryQuery::Client(duid) => vec![Subject::Client(duid.as_bytes())],
             HistoryQuery::Address(address) => {
-                let lengths = locked(&self.summary).mark.lengths_bits.clone();
+                let lengths = self.summary.lock().mark.lengths_bits.clone();
                 let containing = lengths
                     .into_iter()
                     .filter_map(|bits| Prefix::containing(*address, bits).ok());
@@ -117,10 +121,12 @@ impl History {
                 prefixes.iter().map(Subject::Prefix).collect()
             }
         };
+
         let from = during.from_unix_ms.max(self.retained_from(now_unix_ms));
         if from > during.until_unix_ms {
             return Ok((Vec::new(), false));
         }
+
         let mut assignments = Assignments::new(span(from, during.until_unix_ms));
         let db = self.db()?;
         for subject in subjects {
@@ -135,6 +141,7 @@ impl History {
                 true
             })?;
         }
+
         for change in current {
             assignments.push(change);
         }
@@ -174,7 +181,9 @@ impl History {
             index: 0,
             place: 0,
         };
-        let (mut changes, mut next) = (Vec::new(), Vec::new());
+
+        let mut changes = Vec::new();
+        let mut next = Vec::new();
         self.db()?.scan(
             ChangeId::parse(from).unwrap_or_default().max(first),
             |change| {
@@ -195,10 +204,12 @@ impl History {
         &self,
         now_unix_ms: u64,
     ) -> impl Iterator<Item = Result<v1::HistoryPage, DiskError>> {
-        let last = locked(&self.summary).mark.at_unix_ms;
+        let last = self.summary.lock().mark.at_unix_ms;
         let mut rest = span(self.retained_from(now_unix_ms), last);
         // Compute the gaps first, so that no period counts as covered unless its changes are included.
-        let (gaps, mut outages) = (self.missing(Some(rest), last, false), self.outages(&[rest]));
+        let gaps = self.missing(Some(rest), last, false);
+        let mut outages = self.outages(&[rest]);
+
         let mut from = Some(Vec::new());
         std::iter::from_fn(move || {
             Some(

@@ -23,9 +23,11 @@ pub(super) struct PackedChanges(Box<[u8]>);
 impl PackedChanges {
     pub(super) fn new(changes: &[HeldChange]) -> Self {
         let mut bytes = Vec::with_capacity(changes.len() * TYPICAL_LEN);
-        let (mut out, mut previous) = (Writer(&mut bytes), Fields::default());
+        let mut out = Writer(&mut bytes);
+        let mut previous = Fields::default();
         for HeldChange { old, new } in changes {
-            let (old, new) = (old.as_deref(), new.as_deref());
+            let old = old.as_deref();
+            let new = new.as_deref();
             let is_renewal = old
                 .zip(new)
                 .is_some_and(|(old, new)| old.binding == new.binding && old.extra == new.extra);
@@ -48,7 +50,9 @@ impl PackedChanges {
 
     pub(super) fn unpack(&self) -> impl Iterator<Item = HeldChange> {
         let mut input = Reader(&self.0);
-        let (mut numbers, mut duid, mut extra) = ([0; NUMBERS], Vec::new(), Vec::new());
+        let mut numbers = [0; NUMBERS];
+        let mut duid = Vec::new();
+        let mut extra = Vec::new();
         std::iter::from_fn(move || {
             let flags = input.varint()?;
             let mut read = || {
@@ -76,10 +80,8 @@ type Fields<'a> = ([u64; NUMBERS], &'a [u8], &'a [u8]);
 
 #[inline]
 fn fields(lease: &Lease) -> Fields<'_> {
-    let (kind, confirmation) = (
-        v1::IaKind::from(lease.binding.kind),
-        v1::Confirmation::from(lease.confirmation),
-    );
+    let kind = v1::IaKind::from(lease.binding.kind);
+    let confirmation = v1::Confirmation::from(lease.confirmation);
     let small = [
         lease.prefix.len_bits(),
         kind as u8,

@@ -140,7 +140,9 @@ impl Subjects {
             .map(|query| current_state(&replica.lock(), query, &self.addresses))
             .collect();
         history.save();
-        let (mut all, mut more) = (Vec::new(), self.queries.len() > QUERIES_MAX);
+
+        let mut all = Vec::new();
+        let mut more = self.queries.len() > QUERIES_MAX;
         for ((query, wants_all), state) in self.queries.iter().zip(states) {
             let (mut found, is_truncated) =
                 history.assignments(query, during, state, clock::unix_ms())?;
@@ -217,11 +219,9 @@ impl AdminService {
         period: Option<TimeSpan>,
         stale: bool,
     ) -> Result<v1::FindHoldingsAnswer, Status> {
-        let (during, node, replica) = (
-            during(period)?,
-            self.name.clone(),
-            Arc::clone(&self.replica),
-        );
+        let during = during(period)?;
+        let node = self.name.clone();
+        let replica = Arc::clone(&self.replica);
         self.with_history(stale, move |history| {
             history.save();
             let now = clock::unix_ms();
@@ -260,7 +260,8 @@ impl AdminService {
         &self,
         request: v1::ListChangesRequest,
     ) -> Result<v1::ListChangesAnswer, Status> {
-        let (during, node) = (during(request.during)?, self.name.clone());
+        let during = during(request.during)?;
+        let node = self.name.clone();
         self.with_history(request.stale, move |history| {
             if request.after.is_empty() {
                 history.save();

@@ -2,12 +2,12 @@
 //!
 //! Limits request size and checks that all processes support hosts. The machine validates each host.
 
-use leasehold_proto::frontend_level::FrontendLevel;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use leasehold_model::host::{Host, HostSettings};
 use leasehold_model::network::names::check_hostname;
+use leasehold_proto::frontend_level::FrontendLevel;
 use leasehold_proto::types::FrontendId;
 use leasehold_proto::v1::{self, HostChange, HostRefusal};
 use leasehold_store_core::machine::{
@@ -16,11 +16,12 @@ use leasehold_store_core::machine::{
 use tonic::Status;
 
 use super::limits::{check_size, prefix};
-use super::network::FORMAT_NETWORK_FIELDS;
 use super::scan::link_filter;
 use super::{AdminService, errors, lease_loss, lines, reservations};
 use crate::replica::Replica;
 
+/// Every change to networks or hosts needs this format. Older nodes would drop fields and diverge.
+pub(super) const FORMAT_NETWORK_FIELDS: u32 = 4;
 /// Nodes with an older format cannot parse `urlencode()`, so they would refuse what the others apply.
 const FORMAT_URLENCODE: u32 = 6;
 
@@ -37,6 +38,7 @@ pub(super) fn require_frontend_level(
     {
         return Ok(());
     }
+
     let older: BTreeSet<&str> = replica
         .manager
         .frontends_below(needed())
@@ -211,7 +213,8 @@ fn joint_lease_losses(machine: &Machine, request: &v1::PutHostsRequest) -> BTree
 
 /// The reason for rejecting each host whose line has several active clients, by position in the request.
 fn crowded_lines(machine: &Machine, request: &v1::PutHostsRequest) -> BTreeMap<usize, String> {
-    let (mut positions, mut hosts) = (Vec::new(), Vec::new());
+    let mut positions = Vec::new();
+    let mut hosts = Vec::new();
     for (at, raw) in request
         .hosts
         .iter()
@@ -290,7 +293,8 @@ impl AdminService {
             }
         }
         let mut crowded = crowded_lines(&self.replica.lock().machine, &request);
-        let (mut hosts, mut refused) = (Vec::new(), Vec::new());
+        let mut hosts = Vec::new();
+        let mut refused = Vec::new();
         for (at, host) in request.hosts.into_iter().enumerate() {
             if host.answer.is_some() {
                 refused.push((
@@ -381,7 +385,8 @@ impl AdminService {
     ) -> Result<v1::ChangeHostsAnswer, Status> {
         check_size(request.names.len(), &request)?;
         check_expected(request.expected.as_ref(), request.names.iter())?;
-        let (mut names, mut refused) = (Vec::new(), Vec::new());
+        let mut names = Vec::new();
+        let mut refused = Vec::new();
         if request.refuse_lease_loss {
             self.require_leader(errors::no_quorum).await?;
         }

@@ -38,7 +38,8 @@ impl AdminService {
 
 /// Counts the matching leases whose clients accepted Reconfigure (SV-401).
 pub(super) async fn count_reconfigurable(replica: &SharedReplica, filter: Filter) -> u64 {
-    let (mut scan, mut count) = (Scan::new(filter), 0);
+    let mut scan = Scan::new(filter);
+    let mut count = 0;
     while !scan.is_finished() {
         scan.read_chunk(&replica.lock(), SCAN_LIMIT, |lease| {
             if lease

@@ -3,12 +3,13 @@
 //! Leases are read in chunks while the replica tracks which ones change. Those are then reread in one step.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use leasehold_proto::v1;
 use leasehold_proto_grpc::identity::Caller;
 use leasehold_store_core::machine::SharedLease;
+use parking_lot::Mutex;
 use tokio::time::{Instant, sleep_until};
 use tonic::Status;
 
@@ -120,13 +121,10 @@ pub(crate) struct Lists {
 }
 
 impl Lists {
-    fn all(&self) -> MutexGuard<'_, BTreeMap<u64, CachedList>> {
-        self.cached.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     pub(super) fn insert(self: &Arc<Self>, list: Arc<List>, caller: Caller) -> Result<u64, Status> {
         let id = getrandom::u64().map_err(|error| Status::internal(error.to_string()))?;
-        let mut all = self.all();
+
+        let mut all = self.cached.lock();
         let own = all.iter().filter(|(_, cached)| cached.caller == caller);
         if own.clone().count() >= LISTS_PER_CALLER_MAX
             && let Some(oldest) = own
@@ -135,6 +133,7 @@ impl Lists {
         {
             all.remove(&oldest);
         }
+
         if all.len() >= LISTS_MAX {
             all.retain(|_, cached| !cached.is_read);
         }
@@ -143,6 +142,7 @@ impl Lists {
                 "this node already has {LISTS_MAX} lease listings in progress: try again in a minute"
             )));
         }
+
         all.insert(
             id,
             CachedList {
@@ -152,6 +152,7 @@ impl Lists {
                 is_read: false,
             },
         );
+
         let lists = Arc::downgrade(self);
         tokio::spawn(async move {
             while let Some(until) = lists.upgrade().and_then(|lists| lists.check_expiry(id)) {
@@ -162,14 +163,15 @@ impl Lists {
     }
 
     pub(super) fn mark_read(&self, id: u64) {
-        self.all()
+        self.cached
+            .lock()
             .entry(id)
             .and_modify(|cached| cached.is_read = true);
     }
 
     /// Returns a list's expiry time, or removes the list if it has expired.
     fn check_expiry(&self, id: u64) -> Option<Instant> {
-        let mut all = self.all();
+        let mut all = self.cached.lock();
         let until = Some(all.get(&id)?.until).filter(|until| *until > Instant::now());
         if until.is_none() {
             all.remove(&id);
@@ -185,11 +187,10 @@ impl Lists {
             )
         };
         let (id, from) = token.split_first_chunk().ok_or_else(bad)?;
-        let (id, from) = (
-            u64::from_be_bytes(*id),
-            u64::from_be_bytes(from.try_into().map_err(|_| bad())?),
-        );
-        let mut all = self.all();
+        let id = u64::from_be_bytes(*id);
+        let from = u64::from_be_bytes(from.try_into().map_err(|_| bad())?);
+
+        let mut all = self.cached.lock();
         let cached = all.get_mut(&id).ok_or_else(|| {
             Status::out_of_range(
                 "`page_token` has expired: it is from another node, was unused for a minute, or you \

@@ -203,10 +203,8 @@ impl Client {
             Record::Lease(lease) if lease.state == LeaseState::Active => lease,
             _ => return None,
         };
-        let (link, duid) = (
-            machine.network()?.link(lease.binding.link)?,
-            lease.binding.duid.as_bytes(),
-        );
+        let link = machine.network()?.link(lease.binding.link)?;
+        let duid = lease.binding.duid.as_bytes();
         let keys =
             AnswerKeys::of_client(link, duid, lease.extra.as_ref().and_then(LeaseExtra::relay))?;
         if let Some(host) = machine.answer(&keys) {
@@ -308,10 +306,9 @@ impl AdminService {
                 "the client must be 1 to {TEXT_LEN_MAX} bytes long"
             )));
         }
-        let (needle, mut matches) = (
-            Needle::new(&request.client),
-            Matches::new(&self.replica, MATCHES_MAX),
-        );
+
+        let needle = Needle::new(&request.client);
+        let mut matches = Matches::new(&self.replica, MATCHES_MAX);
         if let Some(prefix) = needle.prefix() {
             matches.add_overlapping(prefix);
         }

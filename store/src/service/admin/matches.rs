@@ -114,7 +114,8 @@ impl<'r> Matches<'r> {
         else {
             return false;
         };
-        let (id, hit) = (link_term(link.id), Match::exact(Field::Link));
+        let id = link_term(link.id);
+        let hit = Match::exact(Field::Link);
         let terms = [id.as_slice(), link.name.as_bytes()];
         self.scan(Some(&terms[..]), |record| {
             terms
@@ -220,7 +221,9 @@ impl<'r> Matches<'r> {
         fn insert<K: Ord, V>(map: &mut BTreeMap<K, V>, key: K, value: V, limit: usize) -> bool {
             map.contains_key(&key) || map.len() < limit && map.insert(key, value).is_none()
         }
-        let (value, limit) = ((hit, record.clone()), self.limit);
+
+        let value = (hit, record.clone());
+        let limit = self.limit;
         let has_room = match record {
             Record::Lease(lease) => insert(&mut self.leases, lease.prefix, value, limit),
             Record::Registration(record) => {

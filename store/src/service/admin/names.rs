@@ -25,10 +25,8 @@ pub(super) fn page(
             .transpose()
             .map_err(|error| Status::invalid_argument(error.to_string()))
     };
-    let (only, after) = (
-        read(&request.address, "address")?,
-        read(&request.after, "after")?,
-    );
+    let only = read(&request.address, "address")?;
+    let after = read(&request.after, "after")?;
     let from = only
         .map(Bound::Included)
         .or(after.map(Bound::Excluded))

@@ -2,6 +2,8 @@
 //!
 //! A configuration is validated before it is proposed. The machine rechecks whatever may have changed meanwhile.
 
+use std::sync::Arc;
+
 use leasehold_model::host::Host;
 use leasehold_model::lookup::describe_host;
 use leasehold_model::network::{Network, add_frontend, complete};
@@ -13,14 +15,15 @@ use leasehold_store_core::machine::{
     check_store_hosts, is_same_network,
 };
 use prost::Message;
-use std::sync::Arc;
 use tonic::Status;
 
+use super::hosts::{
+    FORMAT_NETWORK_FIELDS, needs_format_5, require_format_5, require_frontend_level,
+    require_known_functions,
+};
 use super::{AdminService, errors, lease_loss, lines, lookups, warnings};
 use crate::clock;
 
-/// Every change to networks or hosts needs this format. Older nodes would drop fields and diverge.
-pub(super) const FORMAT_NETWORK_FIELDS: u32 = 4;
 /// Maximum length of an operator's note, in bytes.
 const NOTE_LEN_MAX: usize = 1000;
 /// No more lines are added to a refusal of this length. A byte may take three when escaped in a header, and clients
@@ -375,20 +378,14 @@ impl AdminService {
 
         let replica = self.replica.lock();
         let machine = &replica.machine;
-        let (current, level) = (
-            machine.network().map_or(0, |n| n.version),
-            checked.frontend_level(),
-        );
-        super::hosts::require_known_functions(&replica, || level)?;
-        super::hosts::require_frontend_level(&replica, || level)?;
-        if level >= FrontendLevel::FOURTH
-            || checked
-                .hosts
-                .iter()
-                .any(|host| super::hosts::needs_format_5(host))
-        {
-            super::hosts::require_format_5(&replica)?;
+        let current = machine.network().map_or(0, |n| n.version);
+        let level = checked.frontend_level();
+        require_known_functions(&replica, || level)?;
+        require_frontend_level(&replica, || level)?;
+        if level >= FrontendLevel::FOURTH || checked.hosts.iter().any(|host| needs_format_5(host)) {
+            require_format_5(&replica)?;
         }
+
         let reasons = [
             lines::check_network(machine, &checked),
             replica.check_lookups(&checked),

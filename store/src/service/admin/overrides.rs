@@ -57,10 +57,8 @@ impl AdminService {
             same_network,
             trust_renewals,
         } = request.clone();
-        let (opens, vouches) = (
-            !names.is_empty() || !unused.is_empty(),
-            same_network || trust_renewals,
-        );
+        let opens = !names.is_empty() || !unused.is_empty();
+        let vouches = same_network || trust_renewals;
         if !opens && !vouches {
             return Err(Status::invalid_argument("the request has no override"));
         }

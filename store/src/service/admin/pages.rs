@@ -41,7 +41,9 @@ impl AdminService {
         } else {
             PAGE_MAX.min(request.page_size as usize)
         };
-        let (mut leases, mut bytes) = (Vec::new(), 0);
+
+        let mut leases = Vec::new();
+        let mut bytes = 0;
         for chunk in list.leases[from..list.leases.len().min(from + size)].chunks(PAGE_DEFAULT) {
             let replica = self.replica.lock();
             for lease in chunk {
@@ -56,7 +58,10 @@ impl AdminService {
                 }
             }
         }
-        let (next, total, revision) = (from + leases.len(), list.leases.len(), Some(list.revision));
+
+        let next = from + leases.len();
+        let total = list.leases.len();
+        let revision = Some(list.revision);
         let mut next_page_token = Vec::new();
         if next < total {
             let id = id.map_or_else(|| self.lists.insert(list, caller), Ok)?;

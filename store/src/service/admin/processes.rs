@@ -69,7 +69,8 @@ fn mixed_releases(nodes: &Processes, frontends: &Processes) -> Option<String> {
             .collect::<Vec<_>>()
     };
     let join = |names: &[String]| name_list(&names.iter().map(String::as_str).collect::<Vec<_>>());
-    let (old_nodes, old_frontends) = (behind(nodes), behind(frontends));
+    let old_nodes = behind(nodes);
+    let old_frontends = behind(frontends);
     if old_nodes.is_empty() {
         let next = || {
             format!(

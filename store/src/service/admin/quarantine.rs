@@ -51,8 +51,10 @@ impl AdminService {
                 action,
             }
         };
-        let (prefix, action) = (request.prefix, request.action);
+        let prefix = request.prefix;
+        let action = request.action;
         let outcome = self.propose(Command::Quarantine(request)).await?;
+
         let mut replica = self.replica.lock();
         let state = replica
             .machine

@@ -166,7 +166,8 @@ pub(super) struct Counts {
 
 /// Counts reservations, releasing the lock between chunks.
 pub(super) async fn count(replica: &SharedReplica) -> Counts {
-    let (mut counts, mut after) = (Counts::default(), None);
+    let mut counts = Counts::default();
+    let mut after = None;
     loop {
         {
             let machine = &replica.lock().machine;

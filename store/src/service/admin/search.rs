@@ -30,10 +30,9 @@ impl AdminService {
         } else {
             LIMIT_MAX.min(request.limit as usize)
         };
-        let (needle, mut matches) = (
-            Needle::new(&request.text),
-            Matches::new(&self.replica, limit),
-        );
+
+        let needle = Needle::new(&request.text);
+        let mut matches = Matches::new(&self.replica, limit);
         if let Some(prefix) = needle.prefix() {
             matches.add_overlapping(prefix);
         }
@@ -56,6 +55,7 @@ impl AdminService {
         answer.results.sort_by_key(|result| result.partial);
         answer.cluster_time_ms = self.replica.lock().time().as_millis();
         answer.clock = self.replica.lock().wall_clock.readings().to_vec();
+
         if request.unserved {
             let search = v1::UnservedSearch {
                 id: 0,
@@ -65,6 +65,7 @@ impl AdminService {
             };
             answer.unserved = Some(self.find_unserved(search, &matches).await);
         }
+
         if !is_link && !matches.more && self.history(request.stale).is_ok() {
             match self
                 .assignments_of(Subjects::of_search(needle, &matches), None, request.stale)

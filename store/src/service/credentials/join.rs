@@ -78,7 +78,8 @@ impl CredentialsService {
             ..Default::default()
         };
         let (identity, lifetime_secs) = self.grant(&holder, &request.name)?;
-        let (role, name) = (identity.role(), identity.name());
+        let role = identity.role();
+        let name = identity.name();
         holder.name = name.to_owned();
         if role == Role::Store {
             holder.address = members::node(name, &request.address)?.address;
@@ -117,7 +118,8 @@ impl CredentialsService {
         } else {
             None
         };
-        let (signer, cluster_files) = (self.signer()?, self.cluster_files()?);
+        let signer = self.signer()?;
+        let cluster_files = self.cluster_files()?;
 
         audit.start(&identity);
         self.commit(Change::Join(holder.clone())).await?;
@@ -149,7 +151,9 @@ impl CredentialsService {
                 .sign(identity, &hosts, key, &origin, unix_secs(), lifetime_secs)
                 .map_err(|error| Status::failed_precondition(error.to_string()))
         };
-        let (mut hooks, mut lookups) = (Vec::new(), Vec::new());
+
+        let mut hooks = Vec::new();
+        let mut lookups = Vec::new();
         if role == Role::Store {
             let replica = self.admin.replica.lock();
             hooks.extend(replica.hooks_in_use().into_iter().map(str::to_owned));

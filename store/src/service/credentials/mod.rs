@@ -192,7 +192,8 @@ impl CredentialsService {
         caller: Option<&Identity>,
     ) -> Result<v1::RevokeCertificatesAnswer, Status> {
         self.tls()?;
-        let (identity, name) = (self.identity(&args.role, &args.name)?, &args.name);
+        let identity = self.identity(&args.role, &args.name)?;
+        let name = &args.name;
         if caller == Some(&identity) {
             return Err(Status::failed_precondition(
                 "you cannot revoke your own certificate: use another administrator's profile",

@@ -22,12 +22,16 @@ const SAVE_INTERVAL: Duration = Duration::from_secs(10);
 impl CredentialsService {
     pub(crate) async fn maintain(self) {
         let mut last_error = None;
-        let (mut saved, mut saved_at) = (Vec::new(), Instant::now());
+        let mut saved = Vec::new();
+        let mut saved_at = Instant::now();
         while let Ok(tls) = self.tls() {
             self.enforce_revocations();
-            let (cert, current) = (tls.files().cert.clone(), self.members());
+
+            let cert = tls.files().cert.clone();
+            let current = self.members();
             if current != saved || saved_at.elapsed() > SAVE_INTERVAL {
-                (saved, saved_at) = (current.clone(), Instant::now());
+                saved.clone_from(&current);
+                saved_at = Instant::now();
                 tokio::task::spawn_blocking(move || members::save(&cert, &current))
                     .await
                     .ok();
@@ -89,7 +93,8 @@ impl CredentialsService {
         let Some(first) = chain.first() else {
             return Ok(None);
         };
-        let (old, now) = (certificate_info(first).map_err(invalid)?, unix_secs());
+        let old = certificate_info(first).map_err(invalid)?;
+        let now = unix_secs();
         // A user's offline certificate may be meant to grant temporary access.
         if !(old.renews || old.identity.role().is_node() && self.signer_file()?.exists()) {
             return Ok(None);
@@ -129,7 +134,8 @@ impl CredentialsService {
 
     /// Refuses removed nodes. A store without data cannot tell, and accepts them so that it can be recovered.
     fn require_member(&self, identity: &Identity) -> Result<(), Status> {
-        let (role, name) = (identity.role(), identity.name());
+        let role = identity.role();
+        let name = identity.name();
         let is_member = match role {
             Role::Store => {
                 let members = self.members();

@@ -6,7 +6,7 @@
 mod index;
 mod selection;
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use leasehold_proto::lease::{Lease, LeaseState};
@@ -18,6 +18,7 @@ use leasehold_proto_grpc::identity::{Role, require_role};
 use leasehold_proto_grpc::services::leases_server::Leases;
 use leasehold_store_core::machine::HeldChange;
 use leasehold_store_raft::RaftNode;
+use parking_lot::Mutex;
 use tokio::sync::{Semaphore, mpsc};
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
@@ -77,11 +78,12 @@ impl LeasesService {
         &self,
         read: impl FnOnce(&Index) -> T + Send + 'static,
     ) -> Result<(EntryStamp, T), Status> {
-        let (index, replica) = (Arc::clone(&self.index), Arc::clone(self.node.replica()));
+        let index = Arc::clone(&self.index);
+        let replica = Arc::clone(self.node.replica());
         let records = replica.lock().keep_records()?;
         let work = move || {
             let _records = records;
-            let mut index = index.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut index = index.lock();
             (index.catch_up(&replica), read(&index))
         };
         spawn_blocking(work)
@@ -130,7 +132,8 @@ impl LeasesService {
             ..chunk(at, leases, true)
         };
 
-        let (mut next, mut previous) = (Vec::new(), None::<Arc<_>>);
+        let mut next = Vec::new();
+        let mut previous = None::<Arc<_>>;
         for lease in leases? {
             let lease = lease.unpack();
             if next.len() >= CHUNK_LEASES
@@ -168,7 +171,8 @@ impl LeasesService {
             || Status::out_of_range("changes since that revision are no longer retained");
         let (mut updates, incarnation, mut index, since_ms) = {
             let replica = self.node.replica().lock();
-            let (recent, latest) = (&replica.recent, replica.recent.latest());
+            let recent = &replica.recent;
+            let latest = recent.latest();
             let (index, since_ms) = match from {
                 None => (latest.index, 0),
                 Some(From::After(after)) => {
@@ -201,7 +205,8 @@ impl LeasesService {
                 .await?;
         }
         let _watcher = self.node.register_watcher();
-        let (mut sent_secs, mut sent_at) = (None, Instant::now());
+        let mut sent_secs = None;
+        let mut sent_at = Instant::now();
         loop {
             updates.mark_unchanged();
             let (entries, latest, network) = {

@@ -241,7 +241,8 @@ pub(super) fn to_wire(
 /// The prefix that exactly covers a lease's pool, if there is one.
 fn pool_prefix(network: &Network, lease: Prefix) -> Option<Prefix> {
     let geometry = &network.pools_at(lease).next()?.geometry;
-    let (first, last) = (geometry.first_bits(), geometry.last_bits());
+    let first = geometry.first_bits();
+    let last = geometry.last_bits();
     Prefix::new(first, (first ^ last).leading_zeros())
         .ok()
         .filter(|whole| whole.last_bits() == last && whole.contains(lease))

@@ -140,7 +140,8 @@ impl MembersService {
         change: &Change,
         call: Option<&AuditedCall>,
     ) -> Result<v1::MemberChange, Status> {
-        let (node, dry_run) = (&self.admin.node, call.is_none());
+        let node = &self.admin.node;
+        let dry_run = call.is_none();
         self.admin.prepare_write().await?;
         self.require_upgraded(change)?;
         if !dry_run {
