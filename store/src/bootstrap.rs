@@ -52,6 +52,7 @@ pub(crate) fn formation(config: &StoreConfig) -> Result<Formation, StartError> {
             members: members.collect(),
         });
     }
+
     let advice = match config.restore.as_ref().map(|from| restore_formation(config, from)) {
         // A node that has a log may belong to a cluster, and then needs no export.
         Some(Err(error)) if config.data_dir.join("log").exists() => StartError::Export(error).to_string(),
@@ -97,6 +98,7 @@ pub(crate) async fn bootstrap(
         incarnation: 1,
         ..Default::default()
     };
+
     let (plan, export) = match (plan, &config.restore) {
         (Some(plan), _) => {
             let export = export_of(&plan)
@@ -130,12 +132,14 @@ pub(crate) async fn bootstrap(
             ));
         }
     };
+
     let params = parameters(
         &config.cluster,
         &plan,
         export.as_ref().map(|export| &export.header),
     )?;
     let incarnation = params.incarnation;
+
     let rows = export.map(|Export { rows, .. }| rows).unwrap_or_default();
     let total = rows.len();
     for (index, rows) in chunks(rows).into_iter().enumerate() {
@@ -153,9 +157,11 @@ pub(crate) async fn bootstrap(
             _ => return Err(BootstrapError::Retry),
         }
     }
+
     if propose(node, Command::Bootstrap(params)).await != Some(Outcome::Bootstrapped) {
         return Err(BootstrapError::Retry);
     }
+
     let mut replica = node.replica().lock();
     if let Some(call) = call {
         replica.audit_queue.push_ended(&call);
@@ -197,6 +203,7 @@ fn parameters(
     let (Ok(server_duid_seed), Ok(incarnation)) = (seed, u16::try_from(incarnation)) else {
         return Err(unusable("invalid header; use another node's export"));
     };
+
     let restored = plan.restore.as_ref().map(|restore| RestoreOptions {
         without_waiting: restore.without_waiting,
         same_network: restore.same_network,
@@ -210,6 +217,7 @@ fn parameters(
             .map(ClusterId)
             .collect(),
     });
+
     let id = ClusterId(plan.cluster_id);
     Ok(Bootstrap {
         id,
@@ -229,6 +237,7 @@ fn log_restored(replica: &Replica, total: usize, incarnation: u16, without_waiti
         .max()
         .unwrap_or_default();
     let held_for = held_until.saturating_since(replica.machine.time());
+
     if without_waiting {
         // Log reference: The cluster was restored with `--without-waiting`, so an address may be assigned twice.
         // Watch `leasehold conflicts`.

@@ -48,6 +48,7 @@ pub(crate) async fn fill_gaps(
             continue;
         }
         last_attempt = Some((ends(), Instant::now()));
+
         for node in &local.others() {
             for gap in history.gaps_to_backfill(clock::unix_ms()) {
                 if let Err(error) = fetch(&history, node, &connector, gap).await {
@@ -73,6 +74,7 @@ async fn fetch(
         during: Some(gap),
         after: Vec::new(),
     };
+
     // Use the gaps reported with the first page, since the node may be filling its own gaps meanwhile.
     let mut peer_gaps = None;
     let mut fetched = 0;
@@ -85,20 +87,20 @@ async fn fetch(
         if without(gap, peer_gaps).is_empty() {
             return Ok(());
         }
+
         let complete = without(
             take_completed(&mut rest, &page.changes, page.next.is_empty()),
             peer_gaps,
         );
         fetched += page.changes.len();
-        let (history, records) = (
-            Arc::clone(history),
-            HistoryPage {
-                changes: page.changes,
-                complete,
-                outages: page.outages,
-            },
-        );
+        let history = Arc::clone(history);
+        let records = HistoryPage {
+            changes: page.changes,
+            complete,
+            outages: page.outages,
+        };
         spawn_blocking(move || history.backfill(records)).await??;
+
         if page.next.is_empty() {
             tracing::info!(
                 event = "history_fetched",
@@ -121,6 +123,7 @@ pub(crate) async fn restore(history: Option<Arc<History>>, backup: PathBuf) {
             return Ok(());
         };
         let history = history.ok_or("`keep` is not set under [history] in the node file")?;
+
         let mut changes = 0;
         while let Some(page) = reader.next_page()? {
             changes += page.changes.len();

@@ -131,6 +131,7 @@ impl Leader {
                     self.refuse_waiting(&status);
                 }
             }
+
             if is_leader && leader_term.is_none() && self.take_over(status.term).await? {
                 tracing::info!(
                     event = "leading",
@@ -140,6 +141,7 @@ impl Leader {
                 leader_term = Some(status.term);
                 self.leading.send_replace(true);
             }
+
             // Drop commands whose caller has given up. They would take effect unnoticed, perhaps hours later, and
             // without an audit record.
             self.waiting.retain(|waiting| !waiting.reply.is_closed());
@@ -151,6 +153,7 @@ impl Leader {
                     STATES_INTERVAL
                 }
             };
+
             tokio::select! {
                 changed = metrics.changed() => if changed.is_err() { return Ok(()) },
                 () = self.wake.notified() => {}
@@ -192,6 +195,7 @@ impl Leader {
         if !confirm(&self.node).await {
             return Ok(false);
         }
+
         let is_bootstrapped = self.replica.lock().machine.cluster().is_some();
         if !is_bootstrapped {
             match bootstrap(&self.node, &self.config).await {
@@ -200,6 +204,7 @@ impl Leader {
                 Err(BootstrapError::Fatal(reason)) => return Err(reason),
             }
         }
+
         let mut replica = self.replica.lock();
         self.format = replica.machine.format();
         replica.lead(clock::now(), &self.config.name, term);
@@ -220,6 +225,7 @@ impl Leader {
             }
             replica.refresh_states_if_due();
         }
+
         if self.node.is_quorum_late() {
             return TICK_PAUSE;
         }
@@ -252,11 +258,13 @@ impl Leader {
             origins.push(Origin::Manager(token));
             commands.push(command);
         }
+
         let spreads = replica.machine.uses_auto() && self.last_spread + SPREAD_PAUSE <= now;
         if spreads && replica.machine.needs_rebalance() {
             origins.push(Origin::Internal);
             commands.push(Command::Rebalance);
         }
+
         if let Some(events) = replica.events_to_propose(self.format) {
             origins.push(Origin::Internal);
             commands.push(events);
@@ -269,6 +277,7 @@ impl Leader {
             origins.push(Origin::Internal);
             commands.push(sample);
         }
+
         let unix_ms = replica.unix_ms_for_entry();
         let due = replica.machine.next_due().is_some_and(|due| due <= stamp)
             || replica
@@ -278,6 +287,7 @@ impl Leader {
             || replica.history.is_some() && self.last_tick + SILENCE_MAX <= now;
         let may_tick = self.next_tick(&replica.machine) <= now;
         drop(replica);
+
         if spreads {
             self.last_spread = now;
         }
@@ -288,20 +298,24 @@ impl Leader {
             commands.push(command);
         }
         self.is_admin_turn = !is_admin_turn && !self.waiting.is_empty();
+
         if commands.is_empty() {
             let ticks = due && self.in_flight.is_empty() && may_tick;
             if !ticks {
                 return None;
             }
         }
+
         // Every entry advances time.
         self.last_tick = now;
         self.upgrade_format();
+
         // Each entry asks the kernel, because a generator in this process would repeat after a revert to a memory snapshot.
         let mut entropy = [0; 16];
         let has_entropy =
             self.format >= FORMAT_RANDOM_RANGES && getrandom::fill(&mut entropy).is_ok();
         let entropy = has_entropy.then_some(entropy);
+
         Some((
             origins,
             CommandBatch {
@@ -369,6 +383,7 @@ impl Leader {
             }
             (origins, result)
         });
+
         // Opt out of tokio's cooperative budget, which could make the poll return before the proposal is queued.
         match futures::poll!(tokio::task::unconstrained(&mut proposal)) {
             Poll::Ready(proposed) => self.finish(proposed),
@@ -387,6 +402,7 @@ impl Leader {
             }
         }
         .into_iter();
+
         let mut for_manager = Vec::with_capacity(origins.len());
         for origin in origins {
             // The machine returns one outcome per command. A missing one counts as unknown.
@@ -410,6 +426,7 @@ impl Leader {
             }
             _ => LocalTime::NEVER,
         };
+
         // At the in-flight limit, an entry must complete first.
         let checks_spread = replica.machine.uses_auto() && self.in_flight.len() < IN_FLIGHT_MAX;
         let spread = if checks_spread {
@@ -417,6 +434,7 @@ impl Leader {
         } else {
             LocalTime::NEVER
         };
+
         let second = replica
             .recent
             .open_second_ends_ms()
@@ -424,6 +442,7 @@ impl Leader {
         let second = second.map_or(STATES_INTERVAL, |ms| {
             Duration::from_millis(ms).clamp(TICK_PAUSE, STATES_INTERVAL)
         });
+
         let next = match self.merges_until(&replica) {
             // No entry is built before then.
             Some(until) if self.in_flight.len() < IN_FLIGHT_MAX => until,

@@ -118,6 +118,7 @@ impl StoreProcess {
         config.check_dns_keys()?;
         let integrations = watch::Sender::new(Integrations::open(&config)?);
         raise_file_limit();
+
         let listener = bind(config.listen).await?;
         let formation = bootstrap::formation(&config)?;
         let forms_cluster = matches!(formation, Formation::Listed { .. });
@@ -131,12 +132,14 @@ impl StoreProcess {
             Arc::clone(&wake),
         )));
         let fatal_error = replica.lock().fatal_error();
+
         let history = match &config.history {
             Some(history) => Some(open_history(history).await?),
             None => None,
         };
         replica.lock().history.clone_from(&history);
         integrations.borrow().install(&mut replica.lock());
+
         let connector = leasehold_store_raft::connector(config.cluster.clone(), security.clone());
         let node = RaftNode::start(
             config.raft(formation),
@@ -155,6 +158,7 @@ impl StoreProcess {
                  `leasehold recover FILE`"
             );
         }
+
         let (commands, waiting) = mpsc::channel(ADMIN_QUEUE);
         let (sender, leading) = watch::channel(false);
         let leader = Leader::new(node.clone(), &config, wake, waiting, sender);
@@ -163,6 +167,7 @@ impl StoreProcess {
             commands: commands.clone(),
             leading: leading.clone(),
         };
+
         let leases = LeasesService::new(node.clone());
         let admin = Arc::new(AdminService {
             node: node.clone(),
@@ -181,6 +186,7 @@ impl StoreProcess {
             security: security.clone(),
         };
         credentials.enforce_revocations();
+
         let stop = CancellationToken::new();
         let (ended, stopped) = watch::channel(None);
         let (health, health_service) = tonic_health::server::health_reporter();
@@ -191,6 +197,7 @@ impl StoreProcess {
         };
         let reflection_error =
             |error: tonic_reflection::server::Error| StartError::Descriptors(error.to_string());
+
         let session = SessionService::new(node.clone());
         let recovery = Arc::new(RecoveryService::new(
             node.clone(),
@@ -218,6 +225,7 @@ impl StoreProcess {
             .add_service(reflection().build_v1().map_err(reflection_error)?)
             // Python's library and older tools support only this version.
             .add_service(reflection().build_v1alpha().map_err(reflection_error)?);
+
         let authenticator = Authenticator::new(&node, &config.cluster, &security);
         let server = tokio::spawn(serve(
             services.prepare(),
@@ -226,18 +234,18 @@ impl StoreProcess {
             stop.clone(),
             ended.clone(),
         ));
+
         let (health_sender, node_health) = watch::channel(NodeHealth::default());
-        let (data_dir, max_write_latency) =
-            (config.data_dir.clone(), config.timing.max_write_latency());
         let backups = Schedule::new(node.clone(), &config, stop.clone());
         let sampler = HealthSampler {
             backups: Arc::clone(&backups),
             node: node.clone(),
             security: security.clone(),
-            data_dir,
-            max_write_latency,
+            data_dir: config.data_dir.clone(),
+            max_write_latency: config.timing.max_write_latency(),
             history: history.clone(),
         };
+
         let mut tasks = vec![
             tokio::spawn(sampler.run(health_sender)),
             tokio::spawn(Arc::clone(&backups).run()),
@@ -255,6 +263,7 @@ impl StoreProcess {
             tokio::spawn(report_health(health, leading.clone())),
             tokio::spawn(watch_failures(node.stopped(), fatal_error, ended)),
         ];
+
         if let Some(restore) = &config.restore {
             tasks.push(tokio::spawn(history_tasks::restore(
                 history.clone(),
@@ -272,6 +281,7 @@ impl StoreProcess {
             ))));
             tasks.push(tokio::spawn(history_tasks::drop_old_days(history)));
         }
+
         tracing::info!(event = "store_up", name = %config.name, cluster = %config.cluster, %address, "the store node is up");
         Ok(StoreHandle {
             node,
@@ -303,6 +313,7 @@ async fn bind(address: SocketAddr) -> Result<TcpListener, StartError> {
         if error.kind() != io::ErrorKind::AddrInUse || start.elapsed() > PREDECESSOR_TIMEOUT {
             return Err(StartError::listen(address, &error));
         }
+
         if !warned {
             warned = true;
             let secs = PREDECESSOR_TIMEOUT.as_secs();
@@ -363,6 +374,7 @@ async fn serve(
     let served = tls::server()
         .serve_with_incoming_shutdown(service, incoming, stop.clone().cancelled_owned())
         .await;
+
     if !stop.is_cancelled() {
         let detail = served.err().map_or_else(
             || "the listener closed".to_owned(),
@@ -544,8 +556,10 @@ impl StoreHandle {
         for task in &tasks {
             task.abort();
         }
+
         self.replica.lock().follow(None);
         self.node.shutdown().await;
+
         let server = self.server.lock().take();
         if let Some(mut server) = server
             && tokio::time::timeout(SHUTDOWN_GRACE, &mut server)
@@ -554,6 +568,7 @@ impl StoreHandle {
         {
             server.abort();
         }
+
         let history = self.replica.lock().history.clone();
         if let Some(history) = history {
             history.close();

@@ -64,12 +64,14 @@ impl Search<'_> {
                     machine.old_promises_may_hold(),
                 )
             };
+
             let stage = (network.version, held_until, is_waiting);
             if last_stage.replace(stage) != Some(stage) {
                 pause = PAUSE.0;
             } else if clock::now() < due {
                 continue;
             }
+
             let mut is_final = !is_waiting;
             for zone in network
                 .to_wire()
@@ -92,6 +94,7 @@ impl Search<'_> {
                     replica.record_event(&subject, "stale records may remain", &why, true);
                 }
             }
+
             self.retry_taken().await;
             due = if is_final {
                 LocalTime::NEVER
@@ -160,6 +163,7 @@ impl Search<'_> {
             else {
                 continue;
             };
+
             let fqdn = fqdn(&name);
             if !replica
                 .lock()
@@ -168,6 +172,7 @@ impl Search<'_> {
             {
                 continue;
             }
+
             let removal = async {
                 // The PTR record goes first, because it could not be found again without the AAAA record.
                 if let Some(zone) = network.reverse_zone(address) {
@@ -177,6 +182,7 @@ impl Search<'_> {
                 remove_stray(&name, address, dhcid, &mut forward).await
             };
             let verdict = removal.await;
+
             // The name may have been assigned again in the meantime.
             let row = replica
                 .lock()
@@ -188,6 +194,7 @@ impl Search<'_> {
                 row.filter(|row| row.fqdn == fqdn).map(|row| row.address),
             ))
             .await;
+
             match verdict? {
                 Verdict::Refused(why) => {
                     outcome = Err(forward.problem(format!("cannot remove {fqdn}: {why}")))
@@ -210,6 +217,7 @@ impl Search<'_> {
         for server in &zone.servers {
             connections.push(self.connection(zone, server)?);
         }
+
         let mut outcome = Ok(());
         for mut connection in connections {
             match remove_pointer(

@@ -126,6 +126,7 @@ pub(super) async fn execute<S: Server>(
             Verdict::Refused("invalid domain name".to_owned())
         });
     };
+
     let owner = owner(&job.row.duid, &job.row.fqdn);
     let is_denied = job.row.claim() == NameClaim::Denied;
     match (job.is_reverse, removing) {
@@ -205,9 +206,11 @@ async fn add_addresses<S: Server>(
             changes: changes.collect(),
         }
     };
+
     let mut new_owner = vec![any(DHCID), record(owner.clone())];
     let if_unused = update(vec![none(RecordType::ANY)], &new_owner);
     let is_ours = exact(name, DNSClass::IN, owner);
+
     if job.is_unconfirmed {
         let present = addresses()
             .map(|address| exact(name, DNSClass::IN, address))
@@ -227,6 +230,7 @@ async fn add_addresses<S: Server>(
         ];
         return try_in_order(attempts, server).await;
     }
+
     let if_ours = update(vec![is_ours], &[]);
     let attempts = match job.conflict_resolution {
         // Servers silently ignore an address that is added to an alias.
@@ -262,6 +266,7 @@ async fn add_addresses<S: Server>(
         }
         unchanged.push(exact(name, DNSClass::IN, RData::TXT(text)));
     }
+
     let mut attempts = Vec::new();
     if is_available {
         attempts.push(update(unchanged, &new_owner));
@@ -354,6 +359,7 @@ async fn remove_records<S: Server>(
     if code != ResponseCode::NoError {
         return Ok(removed(code));
     }
+
     let Some(rest) = rest else {
         return Ok(Verdict::Done);
     };

@@ -89,6 +89,7 @@ fn payload(replica: &Replica, HookEvent { lease, row, .. }: HookEvent) -> Option
         clocks,
         &replica.wall_clock,
     );
+
     let accounting = row.session.map(|session| Accounting {
         is_start: (session.cluster_id, session.index, session.place)
             == (row.cluster_id, row.index, row.place),
@@ -98,6 +99,7 @@ fn payload(replica: &Replica, HookEvent { lease, row, .. }: HookEvent) -> Option
         change: kind,
         client: client_of(&lease, &row.link),
     });
+
     let mut info = match hook_event_type(kind) {
         HookEventType::Released => {
             view::ended_lease(replica, &lease, LeaseState::Released, clocks.time)
@@ -110,16 +112,19 @@ fn payload(replica: &Replica, HookEvent { lease, row, .. }: HookEvent) -> Option
         }
         _ => view::lease(replica, &lease),
     };
+
     // Each attempt must send the same times, also after an outage.
     info.clock
         .retain(|reading| reading.cluster_time_ms < row.at_ms);
-    (info.cluster_time_ms, info.unix_ms) = (row.at_ms, row.unix_ms);
+    info.cluster_time_ms = row.at_ms;
+    info.unix_ms = row.unix_ms;
     // The link, pool and session may have been removed while the event was queued.
     info.link_name.clone_from(&row.link);
     info.frontend.clone_from(&row.frontend);
     if info.pool_name.is_empty() && !info.fixed {
         info.pool_name.clone_from(&row.pool);
     }
+
     let mut holder = v1::Holder {
         link: row.link,
         pool: row.pool,
@@ -129,6 +134,7 @@ fn payload(replica: &Replica, HookEvent { lease, row, .. }: HookEvent) -> Option
     if let Some(relay) = lease.extra.as_ref().and_then(|extra| extra.relay()) {
         holder.path.get_or_insert_default().peer_address = relay.peer_address.octets().to_vec();
     }
+
     let name = lease
         .extra
         .as_ref()
@@ -204,6 +210,7 @@ pub(super) async fn run(
         schedule: Schedule::new(config.concurrency.div_ceil(2)),
         ..register(outbox, &settings).await
     };
+
     let format = || outbox.node.replica().lock().machine.format();
     let complete_settings = async {
         while in_format(&settings, format()) != settings {
@@ -211,6 +218,7 @@ pub(super) async fn run(
         }
         register(outbox, &settings).await;
     };
+
     let interim_updates = InterimUpdates {
         replica: outbox.node.replica(),
         receiver,
@@ -247,6 +255,7 @@ async fn deliver(
                 in_flight.push(async move { (receiver.deliver(&job.events).await, job) });
             }
         }
+
         if committing.is_terminated() && worker.uncommitted() > 0 {
             let results = v1::HookResults {
                 hook: worker.id,
@@ -254,6 +263,7 @@ async fn deliver(
             };
             committing.set(commit(outbox, results).fuse());
         }
+
         tokio::select! {
             Some((result, job)) = in_flight.next() => {
                 worker.finish(&mut outbox.node.replica().lock(), &job, result);
@@ -288,16 +298,20 @@ async fn register(outbox: &Outbox, wanted: &v1::HookSettings) -> Worker {
             }
             (machine.format(), settings)
         };
-        if format
-            >= if settings.accounting {
-                FORMAT_LOOKUPS
-            } else {
-                FORMAT_HOOKS
-            }
-        {
+
+        if format >= format_needed(&settings) {
             outbox.commit(Command::PutHook(settings)).await;
         }
         sleep(POLL_INTERVAL).await;
+    }
+}
+
+/// The oldest format that can store these settings.
+fn format_needed(settings: &v1::HookSettings) -> u32 {
+    if settings.accounting {
+        FORMAT_LOOKUPS
+    } else {
+        FORMAT_HOOKS
     }
 }
 
@@ -321,12 +335,14 @@ impl Worker {
         if replica.machine.is_rolled_back() {
             return Vec::new();
         }
+
         let hooks = replica.machine.hooks();
         self.schedule
             .remove_before(hooks.oldest(self.id).unwrap_or(u64::MAX));
         if self.schedule.untried() < capacity {
             self.read_events(hooks);
         }
+
         let mut jobs = Vec::new();
         while jobs.len() < capacity
             && self.paused_until <= now
@@ -364,6 +380,7 @@ impl Worker {
                 }
                 replies.clear();
             }
+
             self.unread = number + 1;
             let kind = match hook_event_type(row.kind()) {
                 // One Reply can extend some leases and assign others.
@@ -374,6 +391,7 @@ impl Worker {
                 self.schedule.add(number, lease.prefix, None);
                 continue;
             }
+
             let reply = (lease.binding.link, lease.binding.duid, kind);
             let together = replies
                 .get(&reply)
@@ -413,6 +431,7 @@ impl Worker {
             }
             return;
         };
+
         // An Interim-Update that the server ignores must not hold up the Stop, which says more.
         let mut records = job
             .events
@@ -455,6 +474,7 @@ impl Worker {
             dropped,
             "cannot deliver a lease event"
         );
+
         if dropped {
             return self.results.dropped.extend(self.numbers(job));
         }

@@ -45,6 +45,7 @@ impl Replicated for Replica {
                 panic!("{reason}");
             }
         };
+
         let index = LogIndex(log_index);
         let known_losses = self.machine.data_loss().len();
         self.last_unix_ms = batch.unix_ms;
@@ -61,6 +62,7 @@ impl Replicated for Replica {
                 "internal error: {violation}"
             );
         }
+
         self.update_wall_clock(known_event);
         if let Some(history) = &self.history {
             history.applied(AppliedChanges {
@@ -74,18 +76,21 @@ impl Replicated for Replica {
                 changes,
             });
         }
+
         if let Some(changed) = &mut self.changed_leases {
             changed.extend(applied.rows.iter().filter_map(|(key, _)| lease_of_row(key)));
         }
         self.search_index.applied(&self.machine, &applied.reindex);
         self.recent
             .applied(self.entry_stamp(), std::mem::take(&mut applied.held));
+
         if self.machine.pending_zones().next().is_some() {
             self.dns.wake.notify_one();
         }
         if self.manager.is_leading() {
             self.report_data_loss(known_losses);
         }
+
         self.manager
             .on_applied(clock::now(), index, &applied, &self.machine);
         self.dispatch_outputs();
@@ -111,6 +116,7 @@ impl Replicated for Replica {
         if self.records.as_ref().is_none_or(|guard| guard.is_shared()) {
             return None;
         }
+
         self.records = None;
         self.search_index = SearchIndex::default();
         Some(self.machine.take_records())
@@ -127,6 +133,7 @@ impl Replicated for Replica {
         if let Some(history) = &self.history {
             history.loaded(self.position());
         }
+
         self.clock = None;
         self.proposals.clear();
         self.manager.on_restored(&self.machine);

@@ -85,6 +85,7 @@ impl Replica {
                 "{subject}: {label}"
             );
         }
+
         if self.pending_events.len() == EVENTS_MAX {
             self.pending_events.pop_front();
         }

@@ -84,6 +84,7 @@ impl Outbound {
             Ok(()) if full => return self.abort(),
             Ok(()) => {}
         }
+
         let waiting = MESSAGES_MAX - self.sender.capacity();
         let behind = waiting > MESSAGES_MAX / PAUSE_DIVISOR || queued > RECORDS_MAX / PAUSE_DIVISOR;
         if behind && !self.state.paused.swap(true, Ordering::Relaxed) {
@@ -138,6 +139,7 @@ impl Queue {
             .records
             .fetch_sub(records, Ordering::Relaxed)
             .saturating_sub(records);
+
         let caught_up = self.receiver.len() <= MESSAGES_MAX / PAUSE_DIVISOR / 2
             && left <= RECORDS_MAX / PAUSE_DIVISOR / 2;
         if caught_up && self.state.paused.swap(false, Ordering::Relaxed) {

@@ -30,7 +30,10 @@ impl Replica {
     /// Takes over as leader. `name` is this node's name.
     pub(crate) fn lead(&mut self, now: LocalTime, name: &str, term: u64) {
         // Each leader evaluates the states from scratch.
-        (self.states, self.full_pools, self.sampler) = Default::default();
+        self.states = Default::default();
+        self.full_pools = Default::default();
+        self.sampler = Default::default();
+
         self.clock = Some(LeaderClock::start(self.machine.time(), now));
         self.manager.become_leader(now, &self.machine);
         self.record_event(name, ELECTED, &format!("term {term}"), false);
@@ -49,6 +52,7 @@ impl Replica {
         for queue in self.node_file.lookups.values() {
             queue.lock().clear();
         }
+
         self.manager.become_follower(leader_address);
         self.subscribers.clear();
         self.dispatch_outputs();
@@ -76,6 +80,7 @@ impl Replica {
                 self.record_event(frontend.as_str(), "clients unanswered", &problem.text, true);
             }
         }
+
         if let Some(activity) = &process.activity {
             self.start_counting(frontend, activity);
         }
@@ -190,6 +195,7 @@ impl Replica {
             self.manager
                 .on_proposal_outcome(now, token, outcome, &self.machine);
         }
+
         self.dispatch_outputs();
         for outbound in self.connections.values() {
             outbound.state.progress.notify_waiters();
@@ -216,6 +222,7 @@ impl Replica {
         for traced in trace_output {
             self.subscribers.deliver(traced);
         }
+
         self.refresh_states_if_due();
         let sooner = self
             .manager
@@ -237,6 +244,7 @@ impl Replica {
         if bytes <= bytes_max {
             return;
         }
+
         let commands = self.proposals.len();
         // Log reference: The commit queue is full. Frontends resend the dropped updates. Check the store nodes'
         // disks and the network between them.
@@ -246,6 +254,7 @@ impl Replica {
             bytes,
             "the commit queue is full: dropping updates, which frontends will resend"
         );
+
         for (token, _) in std::mem::take(&mut self.proposals) {
             self.manager
                 .on_proposal_outcome(clock::now(), token, Err(()), &self.machine);

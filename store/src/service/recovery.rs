@@ -92,26 +92,21 @@ impl RecoveryService {
         if self.plans.active()?.is_none() {
             return Ok(());
         }
+
         let mut metrics = self.node.metrics();
         while self.state().cluster_id == 0 {
             if metrics.changed().await.is_err() {
                 return Ok(());
             }
         }
+
         let _busy = self.busy.lock().await;
         self.plans.finish()
     }
 
     /// Waits until another cluster has replaced this node's, and saves a plan to join it.
     async fn join_successor(&self) -> std::io::Result<()> {
-        let (
-            v1::RaftLineage {
-                cluster_id,
-                incarnation,
-                ..
-            },
-            node,
-        ) = self.node.successor().await;
+        let (lineage, node) = self.node.successor().await;
         // Log reference: The cluster was restored while this node was unreachable. The node moves its data to
         // `replaced-N` in the data directory and joins the restored cluster. No action is needed.
         tracing::warn!(
@@ -119,12 +114,14 @@ impl RecoveryService {
             "{node} belongs to a restored cluster that replaces this node's; setting the old data aside to \
              join it"
         );
+
         let plan = v1::RecoveryPlan {
-            cluster_id,
-            incarnation,
+            cluster_id: lineage.cluster_id,
+            incarnation: lineage.incarnation,
             members: vec![member(&node)],
             restore: None,
         };
+
         let _busy = self.busy.lock().await;
         if self.plans.next()?.is_some() {
             return Ok(());
@@ -199,6 +196,7 @@ impl RecoveryService {
             move || export::replay(node.read_data()?, &data_dir).map(|(export, _)| export.encode());
         let bytes = spawn_blocking(encode).await.map_err(|e| self.failed(e))?;
         let bytes = bytes.map_err(|error| Status::failed_precondition(error.to_string()))?;
+
         let pieces = (0..bytes.len())
             .step_by(CHUNK_BYTES)
             .map(move |start| v1::BackupPiece {
@@ -215,6 +213,7 @@ impl RecoveryService {
         let file = self.plans.temp_file().map_err(|e| self.failed(e))?;
         let mut draft = Draft::for_backup(&file).map_err(|e| self.failed(e))?;
         let mut digest = Sha256::new();
+
         let stalled = |_| Status::deadline_exceeded("the upload has stalled");
         while let Some(piece) = timeout(UPLOAD_TIMEOUT, pieces.message())
             .await
@@ -223,6 +222,7 @@ impl RecoveryService {
             digest.update(&piece.octets);
             draft.append(&piece.octets).map_err(|e| self.failed(e))?;
         }
+
         let report = spawn_blocking(|| draft.verify_and_persist(false))
             .await
             .map_err(|e| self.failed(e))?;
@@ -235,6 +235,7 @@ impl RecoveryService {
                 self.config.name, self.config.cluster
             )));
         }
+
         let export = digest.finalize().to_vec();
         self.plans
             .add_export(&file, &export)
@@ -258,6 +259,7 @@ impl RecoveryService {
         if state.cluster_id == plan.cluster_id || latest.as_ref() == Some(&plan) {
             return Ok(());
         }
+
         // A new leader appends an entry, so an unchanged log shows that quorum has not returned.
         if (state.raft_id, state.cluster_id) != (inspected.raft_id, inspected.cluster_id)
             || (state.last_index != inspected.last_index && !request.replace_running)
@@ -267,6 +269,7 @@ impl RecoveryService {
                 "the state of {name} has changed since it was inspected; run the command again"
             )));
         }
+
         if plan.incarnation <= state.incarnation {
             let message = format!(
                 "invalid plan: the incarnation must exceed {}",
@@ -274,6 +277,7 @@ impl RecoveryService {
             );
             return Err(Status::invalid_argument(message));
         }
+
         let is_member = plan.members.iter().any(|member| member.name == *name);
         if is_member
             && export_of(&plan).is_some_and(|digest| !self.plans.export_file(digest).exists())
@@ -282,6 +286,7 @@ impl RecoveryService {
                 "the export has not been uploaded to {name}"
             )));
         }
+
         self.plans
             .save(&v1::SavedPlan {
                 plan: Some(plan),
@@ -304,6 +309,7 @@ fn validate(plan: &v1::RecoveryPlan) -> Result<(), String> {
     if plan.cluster_id == 0 || u16::try_from(plan.incarnation).is_err() {
         return Err("expected a non-zero cluster ID and an incarnation below 65536".into());
     }
+
     let names: BTreeSet<&String> = plan.members.iter().map(|member| &member.name).collect();
     if !(1..=MEMBERS_MAX).contains(&names.len()) || names.len() != plan.members.len() {
         return Err(format!(
@@ -314,6 +320,7 @@ fn validate(plan: &v1::RecoveryPlan) -> Result<(), String> {
         check_name("node name", &member.name).map_err(|error| error.to_string())?;
         tls::endpoint(&member.address).map_err(|error| error.to_string())?;
     }
+
     let predecessors = plan
         .restore
         .as_ref()
@@ -332,6 +339,7 @@ fn subject(plan: &v1::RecoveryPlan) -> String {
     let Some(restore) = &plan.restore else {
         return format!("new cluster {id}");
     };
+
     let options = [
         (restore.same_network, " --same-network"),
         (restore.trust_renewals, " --trust-renewals"),
@@ -372,6 +380,7 @@ impl Recovery for RecoveryService {
         let metrics = self.node.metrics_now();
         let predecessors = self.node.replica().lock().lineage().predecessors;
         let restored_index = self.node.replica().lock().machine.restored_index().0;
+
         Ok(Response::new(v1::InspectAnswer {
             name: self.config.name.clone(),
             cluster: self.config.cluster.clone(),

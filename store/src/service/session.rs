@@ -71,6 +71,7 @@ impl FrontendSession for SessionService {
                 "the connection is not authenticated",
             ));
         };
+
         let (outbound, queue) = outbound();
         let allowed = require_role(&request, &[Role::Frontend]);
         let caller = match allowed {
@@ -84,6 +85,7 @@ impl FrontendSession for SessionService {
                 return Ok(Response::new(Box::pin(queue.into_stream(|| {}))));
             }
         };
+
         let state = Arc::clone(&queue.state);
         let id = Arc::new(std::sync::OnceLock::new());
         let replica = Arc::clone(&self.replica);
@@ -146,6 +148,7 @@ fn record_witness(node: &RaftNode<Replica>, hello: &Hello) {
     let Some(session) = hello.evidence().or(saved) else {
         return;
     };
+
     let machine = &node.replica().lock().machine;
     // After a crash, a young cluster's identity may be only in the log, which is not applied without a leader.
     let may_be_own = machine.cluster().is_none_or(|(_, incarnation)| {
@@ -206,9 +209,11 @@ fn log_if_waiting(replica: &SharedReplica, in_flight: &InFlight, hello: &Hello) 
         && replica.machine.data_loss().is_empty()
         && !(is_named && is_configured);
     drop(replica);
+
     if !waits || !in_flight.should_log(frontend, Instant::now()) {
         return;
     }
+
     if is_configured {
         // Log reference: A frontend that is not in the network configuration tried to connect. Add it to a
         // `[[relationship]]` or to `[auto]`. If it is not yours, revoke its certificate.
@@ -257,6 +262,7 @@ async fn read_hello(
     let Some(Body::Hello(hello)) = &first.body else {
         return Err(protocol("the first message must be a Hello"));
     };
+
     if hello.protocol_version != PROTOCOL_VERSION {
         let theirs = hello.protocol_version;
         let ours = PROTOCOL_VERSION;
@@ -266,9 +272,11 @@ async fn read_hello(
         );
         return Err(protocol(&detail));
     }
+
     if let Err(status) = caller.require_self(Role::Frontend, &hello.frontend) {
         return Err(Some(refused(RefusalReason::Forbidden, status.message())));
     }
+
     match ToStore::try_from(&first) {
         Ok(ToStore::Hello(valid)) => {
             hellos.record(hello);
@@ -299,18 +307,21 @@ async fn serve(
             }
             continue;
         }
+
         let message = tokio::select! {
             message = messages.message() => message,
             () = state.closed.cancelled() => break,
             () = permit.evicted.cancelled() => break,
         };
         let Ok(Some(raw)) = message else { break };
+
         if let Some(Body::Heartbeat(heartbeat)) = &raw.body
             && (!std::mem::replace(&mut seen_heartbeat, true) || heartbeat.process.is_some())
         {
             let process = v1::ProcessInfo::sanitized(heartbeat.process.as_ref());
             replica.lock().receive_report(frontend, process);
         }
+
         match ToStore::try_from(&raw) {
             Ok(message) => {
                 if let ToStore::Batch(batch) | ToStore::JournalBatch(batch) = &message {

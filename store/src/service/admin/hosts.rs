@@ -96,6 +96,7 @@ pub(super) fn page(
     check_size(request.names.len(), request)?;
     let at = request.at.as_ref().map(prefix).transpose()?;
     link_filter(machine, &request.link)?;
+
     let mut next = None;
     let mut hosts: Vec<&Arc<Host>> = Vec::new();
     if !request.names.is_empty() {
@@ -129,6 +130,7 @@ pub(super) fn page(
         }
         next = (hosts.len() == HOSTS_PER_COMMAND).then_some(from);
     }
+
     hosts.retain(|host| at.is_none_or(|at| host.fixed.iter().any(|fixed| fixed.overlaps(at))));
     // There may be a million answers, which are costly to convert.
     hosts.retain(|host| host.answer().is_none() || request.selects_source("lookup"));
@@ -161,6 +163,7 @@ fn lease_losses(machine: &Machine, request: &v1::PutHostsRequest) -> BTreeMap<us
             None
         }
     };
+
     // Validating a host costs more than ruling it out.
     let (positions, hosts): (Vec<_>, Vec<_>) = (0..)
         .zip(&request.hosts)
@@ -170,6 +173,7 @@ fn lease_losses(machine: &Machine, request: &v1::PutHostsRequest) -> BTreeMap<us
         .network()
         .map(|network| network.check_hosts(hosts))
         .unwrap_or_default();
+
     let refusal = |new: &Host| {
         let (_, loss) =
             lease_loss::displaced(machine, old(&new.name).into_iter(), std::iter::once(new))
@@ -190,6 +194,7 @@ fn joint_lease_losses(machine: &Machine, request: &v1::PutHostsRequest) -> BTree
     let Some(network) = machine.network() else {
         return BTreeMap::new();
     };
+
     let names = request
         .hosts
         .iter()
@@ -229,6 +234,7 @@ fn crowded_lines(machine: &Machine, request: &v1::PutHostsRequest) -> BTreeMap<u
             hosts.push(host);
         }
     }
+
     let reasons = lines::check_hosts(machine, &Vec::from_iter(&hosts));
     reasons
         .into_iter()
@@ -273,6 +279,7 @@ impl AdminService {
             request.expected.as_ref(),
             request.hosts.iter().map(|host| &host.name),
         )?;
+
         let has_zones = self
             .replica
             .lock()
@@ -284,6 +291,7 @@ impl AdminService {
             self.require_leader(errors::no_quorum).await?;
             losses = lease_losses(&self.replica.lock().machine, &request);
         }
+
         if request.keep_inventory {
             let machine = &self.replica.lock().machine;
             for host in &mut request.hosts {
@@ -292,6 +300,7 @@ impl AdminService {
                 }
             }
         }
+
         let mut crowded = crowded_lines(&self.replica.lock().machine, &request);
         let mut hosts = Vec::new();
         let mut refused = Vec::new();
@@ -348,7 +357,11 @@ impl AdminService {
                 replace: request.replace,
             }
         };
+
         let mut answer = self.change_hosts(&names, command, by).await?;
+
+        // `refused` is in the order of the request, so each insertion restores its original
+        // position.
         for (at, cause, refusal) in refused {
             answer
                 .results
@@ -385,6 +398,7 @@ impl AdminService {
     ) -> Result<v1::ChangeHostsAnswer, Status> {
         check_size(request.names.len(), &request)?;
         check_expected(request.expected.as_ref(), request.names.iter())?;
+
         let mut names = Vec::new();
         let mut refused = Vec::new();
         if request.refuse_lease_loss {
@@ -405,6 +419,7 @@ impl AdminService {
                 names.push(name);
             }
         }
+
         let command = match request.expected {
             Some(expected) if refused.is_empty() => Command::SwapHost(Box::new(v1::SwapHost {
                 expected: Some(expected),
@@ -412,6 +427,7 @@ impl AdminService {
             })),
             _ => Command::RemoveHosts(names.clone()),
         };
+
         let mut answer = self.change_hosts(&names, command, by).await?;
         for (at, refusal) in refused {
             answer
@@ -438,6 +454,7 @@ impl AdminService {
                     older.join(", ")
                 )));
             }
+
             let hosts = match &command {
                 Command::PutHosts { hosts, .. } => hosts.as_slice(),
                 Command::ReplaceHosts(change) => change.put.as_slice(),
@@ -456,6 +473,7 @@ impl AdminService {
             {
                 require_format_5(&replica)?;
             }
+
             let level = || {
                 valid()
                     .map(|host| host.frontend_level())
@@ -463,15 +481,18 @@ impl AdminService {
             };
             require_known_functions(&replica, level)?;
             require_frontend_level(&replica, level)?;
+
             names
                 .iter()
                 .map(|name| replica.machine.host_named(name).cloned())
                 .collect()
         };
+
         let results = match self.propose(command).await? {
             Outcome::Hosts(results) => results,
             other => return Err(errors::unexpected(&other)),
         };
+
         let mut replica = self.replica.lock();
         let has_waits = replica
             .machine
@@ -498,6 +519,7 @@ impl AdminService {
                 );
             }
         }
+
         // Full requests are part of a large import. Only log them, so that they do not flood the journal.
         if names.len() == HOSTS_PER_COMMAND {
             tracing::info!(

@@ -1,7 +1,6 @@
 //! Lists the DNS names of leases and retries their updates.
 
 use std::collections::BTreeMap;
-
 use std::ops::Bound;
 
 use leasehold_proto::convert;
@@ -27,6 +26,7 @@ pub(super) fn page(
     };
     let only = read(&request.address, "address")?;
     let after = read(&request.after, "after")?;
+
     let from = only
         .map(Bound::Included)
         .or(after.map(Bound::Excluded))
@@ -36,6 +36,7 @@ pub(super) fn page(
         .names_from(from)
         .take(if only.is_some() { 1 } else { SCAN_LIMIT })
         .collect();
+
     let fqdn = request.fqdn.trim_end_matches('.');
     let is_wanted = |row: &&&v1::NameRow| {
         (!request.unfinished || row.state() != UpdateState::Done)
@@ -82,20 +83,21 @@ impl AdminService {
                 "a request can contain at most {NAMES_PER_BATCH} addresses"
             )));
         }
+
         self.require_leader(errors::no_quorum).await?;
         self.require_format(FORMAT_SECOND)?;
-        let (what, is_last) = (
-            if request.forget {
-                "removals given up"
-            } else {
-                "updates repeated"
-            },
-            request.addresses.len() < NAMES_PER_BATCH,
-        );
+
+        let what = if request.forget {
+            "removals given up"
+        } else {
+            "updates repeated"
+        };
+        let is_last = request.addresses.len() < NAMES_PER_BATCH;
         let changed = match self.propose(Command::RetryNames(request)).await? {
             Outcome::Names(changed) => changed,
             other => return Err(errors::unexpected(&other)),
         };
+
         if is_last && changed > 0 {
             self.replica.lock().record_event("names", what, by, false);
         }

@@ -52,6 +52,7 @@ fn refusal(refused: NetworkRefusal) -> Status {
     let NetworkRefusal::Invalid(errors) = refused else {
         return Status::aborted(refused.to_string());
     };
+
     let mut text = "invalid configuration:".to_owned();
     let mut errors = errors.into_iter();
     while text.len() < REFUSAL_LEN
@@ -60,6 +61,7 @@ fn refusal(refused: NetworkRefusal) -> Status {
         text.push('\n');
         text.extend(error.chars().take(REFUSAL_LINE_LEN));
     }
+
     let more = errors.count();
     if more > 0 {
         text += &format!("\nand {more} more");
@@ -84,6 +86,7 @@ fn describe_moves(moves: &[[Arc<Host>; 2]]) -> Vec<String> {
         )
     });
     let mut lines: Vec<String> = lines.collect();
+
     let more = moves.len().saturating_sub(MOVES_MAX);
     if more > 0 {
         lines.push(format!("and {more} more hosts will be renumbered"));
@@ -95,6 +98,7 @@ fn describe_displaced(machine: &Machine, new: &Network, moves: &[[Arc<Host>; 2]]
     let Some(old) = machine.network() else {
         return Vec::new();
     };
+
     let in_store = || {
         moves
             .iter()
@@ -110,6 +114,7 @@ fn describe_displaced(machine: &Machine, new: &Network, moves: &[[Arc<Host>; 2]]
         .iter()
         .chain(in_store().map(|[_, after]| after))
         .map(Arc::as_ref);
+
     let mut all = lease_loss::displaced(machine, before, after)
         .chain(lookups::displaced_answers(machine, new));
     let mut lines: Vec<String> = all
@@ -148,6 +153,7 @@ impl AdminService {
                 format!("the note is too long: {len} bytes, and the limit is {NOTE_LEN_MAX}");
             return Err(Status::invalid_argument(message));
         }
+
         let source = v1::NetworkSource {
             version: 0,
             files: request.source.clone(),
@@ -159,6 +165,7 @@ impl AdminService {
             );
             return Err(Status::invalid_argument(message));
         }
+
         self.require_leader(errors::no_quorum).await?;
         let _applying = self.applying.lock().await;
         let (network, mut response) = self.check(&request).await?;
@@ -170,12 +177,14 @@ impl AdminService {
                 "clients would lose their leases; a dry run shows which",
             ));
         }
+
         let mut version = last_applied(&self.replica.lock().machine);
         self.ensure_secret(&network).await?;
         if !response.unchanged {
             version = self.add_version(network, request, caller).await?;
             response.version = version;
         }
+
         if response.source_changed {
             let saved = self
                 .propose(Command::SaveSource(v1::NetworkSource { version, ..source }))
@@ -196,11 +205,13 @@ impl AdminService {
         let Some(active) = self.replica.lock().machine.active_network() else {
             return Ok(());
         };
+
         let active = active.to_written();
         let mut network = active.clone();
         if !add_frontend(&mut network, frontend.name()) || network == active {
             return Ok(());
         }
+
         let request = v1::ApplyNetworkRequest {
             network: Some(network),
             expected_version: active.version,
@@ -232,6 +243,7 @@ impl AdminService {
             network: Box::new(network),
             about,
         };
+
         match self.propose(command).await? {
             Outcome::NetworkApplied { version } => {
                 let what = format!("version {version} is in force");
@@ -300,15 +312,14 @@ impl AdminService {
                 machine.fit_hosts(concrete).map_err(refusal)?,
             )
         };
+
         let mut hosts: Vec<Arc<Host>> = Vec::new();
         loop {
-            let (count, after) = (
-                hosts.len(),
-                hosts
-                    .last()
-                    .map(|host| host.name.clone())
-                    .unwrap_or_default(),
-            );
+            let count = hosts.len();
+            let after = hosts
+                .last()
+                .map(|host| host.name.clone())
+                .unwrap_or_default();
             hosts.extend(
                 self.replica
                     .lock()
@@ -322,6 +333,7 @@ impl AdminService {
             }
             tokio::task::yield_now().await;
         }
+
         let accepted = Arc::clone(accepted);
         let concrete = Arc::clone(concrete);
         in_background(move || {
@@ -357,6 +369,7 @@ impl AdminService {
                 .map_err(refusal)?;
             machine.active_network()
         };
+
         let mut network = request.network.clone().unwrap_or_default();
         let (network, checked, unchanged) = in_background(move || {
             let active = active.map(|active| active.to_written());
@@ -366,6 +379,7 @@ impl AdminService {
             Ok((network, checked, unchanged))
         })
         .await?;
+
         let concrete = self.expand(&network, &checked).await?;
         let host_warnings = self.check_hosts(&checked, &concrete).await?;
 
@@ -394,12 +408,14 @@ impl AdminService {
         if !reasons.is_empty() {
             return Err(refusal(NetworkRefusal::Invalid(reasons)));
         }
+
         let stored = if unchanged {
             machine.source(last_applied(machine))
         } else {
             None
         };
         let displaced = describe_displaced(machine, &checked, &moves);
+
         let links = network
             .links
             .iter()
@@ -409,6 +425,7 @@ impl AdminService {
         warnings.extend(warnings::data_loss(machine, Some(&checked)));
         warnings.extend(warnings::unselectable_links(&replica, &checked));
         warnings.extend(host_warnings);
+
         let response = v1::ApplyNetworkAnswer {
             version: current + u64::from(!unchanged),
             unchanged,

@@ -55,6 +55,7 @@ impl CredentialsService {
             .find(|row| row.hash == hash)
             .cloned();
         let id = token.and_then(|row| row.info).map(|info| info.id);
+
         let mut audit = JoinAudit::new(&self.admin.replica, peer, id.as_deref());
         let result = self.redeem(request, &mut audit).await;
         audit.end(result.as_ref().err());
@@ -81,6 +82,7 @@ impl CredentialsService {
         let role = identity.role();
         let name = identity.name();
         holder.name = name.to_owned();
+
         if role == Role::Store {
             holder.address = members::node(name, &request.address)?.address;
             // Joining would revoke that node's certificate, which can cost the quorum.
@@ -96,6 +98,7 @@ impl CredentialsService {
                     other.node.address
                 )));
             }
+
             if let Some(other) = self
                 .members()
                 .iter()
@@ -107,6 +110,7 @@ impl CredentialsService {
                 )));
             }
         }
+
         let viewer = if role.is_node() && !request.viewer_csr.is_empty() {
             // A truncated name would detach the viewer from its node's revocation.
             if identity.viewer().node().as_ref() != Some(&identity) {
@@ -123,6 +127,7 @@ impl CredentialsService {
 
         audit.start(&identity);
         self.commit(Change::Join(holder.clone())).await?;
+
         let stored = self
             .admin
             .replica
@@ -137,6 +142,7 @@ impl CredentialsService {
                 .ok_or_else(|| refused(CredentialRefusal::Used))?
                 .since_unix_secs,
         );
+
         if role == Role::Frontend {
             // The token is used up, so the caller must keep its key and retry.
             self.admin
@@ -144,6 +150,7 @@ impl CredentialsService {
                 .await
                 .map_err(|status| Status::unavailable(status.message()))?;
         }
+
         let mut hosts = hosts_of(&request.address);
         add_host_names(&mut hosts, &request.host_names);
         let sign = |identity: &Identity, key: &[u8], lifetime_secs| {
@@ -188,12 +195,14 @@ impl CredentialsService {
                 i64::from(token.certificate_secs),
             )
         };
+
         if !bound.is_empty() {
             if !wanted.is_empty() && wanted != bound {
                 return Err(refused(CredentialRefusal::WrongName(bound)));
             }
             return Ok((self.identity(&holder.role, &bound)?, lifetime_secs));
         }
+
         let role = holder.role.parse::<Role>().map_err(invalid)?;
         let taken = self.names_in_use(role);
         let name = if wanted.is_empty() {
@@ -201,6 +210,7 @@ impl CredentialsService {
         } else {
             wanted.to_owned()
         };
+
         let identity = self.identity(&holder.role, &name)?;
         if taken.contains(&name) || identity.node().is_some() {
             return Err(refused(CredentialRefusal::NameTaken(name)));

@@ -54,13 +54,11 @@ pub(crate) struct LeasesService {
 
 impl LeasesService {
     pub(crate) fn new(node: RaftNode<Replica>) -> Self {
-        let [queries, watches] =
-            [QUERIES_MAX, WATCHES_MAX].map(|permits| Arc::new(Semaphore::new(permits)));
         Self {
             node,
             index: Arc::default(),
-            queries,
-            watches,
+            queries: Arc::new(Semaphore::new(QUERIES_MAX)),
+            watches: Arc::new(Semaphore::new(WATCHES_MAX)),
         }
     }
 
@@ -68,7 +66,7 @@ impl LeasesService {
     pub(crate) async fn follow(self) {
         loop {
             sleep(FOLLOW_INTERVAL).await;
-            if self.index.try_lock().is_ok_and(|index| index.is_built()) {
+            if self.index.try_lock().is_some_and(|index| index.is_built()) {
                 self.with_index(|_| ()).await.ok();
             }
         }
@@ -97,6 +95,7 @@ impl LeasesService {
         if !has_ended {
             return Box::new(view::lease(&replica, lease));
         }
+
         let state = match replica.machine.lease(lease.prefix) {
             Some(new) if new.state == LeaseState::Abandoned && new.binding == lease.binding => {
                 new.state
@@ -125,6 +124,7 @@ impl LeasesService {
             Ok(leases)
         };
         let (at, leases) = self.with_index(find).await?;
+
         let network = self.node.replica().lock().machine.network().cloned();
         let age = self.node.replica().lock().recent.age_of(at);
         let chunk_of = |leases| LeasePiece {
@@ -144,6 +144,7 @@ impl LeasesService {
                     "the client did not read the response",
                 ));
             }
+
             let info = with_info.then(|| self.info(&lease, false, at.time));
             next.push(v1::HeldLease {
                 info,
@@ -151,6 +152,7 @@ impl LeasesService {
             });
             previous = Some(lease);
         }
+
         if !send(chunks, Ok(chunk_of(next))).await {
             return Err(Status::deadline_exceeded(
                 "the client did not read the response",
@@ -185,6 +187,7 @@ impl LeasesService {
             };
             (recent.updates(), latest.incarnation, index, since_ms)
         };
+
         // A revision beyond the end of the log belongs to an earlier cluster.
         let is_ahead = || self.node.replica().lock().recent.latest().index < index;
         if is_ahead()
@@ -198,12 +201,14 @@ impl LeasesService {
                 "there is no such revision: the cluster may have been restored",
             ));
         }
+
         // Unlike a query, a watch accepts a link-address without leases, because its first client may be yet to come.
         if selection.relayed_under.is_some() {
             (_, selection) = self
                 .with_index(|index| index.resolve_links(selection))
                 .await?;
         }
+
         let _watcher = self.node.register_watcher();
         let mut sent_secs = None;
         let mut sent_at = Instant::now();
@@ -222,6 +227,7 @@ impl LeasesService {
                     replica.machine.network().cloned(),
                 )
             };
+
             let is_drained = entries.len() < ENTRY_BATCH;
             let mut next = Vec::new();
             for entry in entries.iter().filter(|entry| entry.at.unix_ms >= since_ms) {
@@ -236,6 +242,7 @@ impl LeasesService {
                         .with_index(move |index| index.whole_clients(changes, &selection, now))
                         .await?;
                 }
+
                 let leases: Vec<_> = changes
                     .iter()
                     .map(|(lease, ended)| v1::HeldLease {
@@ -247,6 +254,7 @@ impl LeasesService {
                     next.push(chunk(entry.at, leases, entry.at == latest));
                 }
             }
+
             let reached = match entries.last() {
                 Some(entry) if !is_drained => entry.at,
                 _ => latest,
@@ -257,9 +265,11 @@ impl LeasesService {
             if is_due && reached.index >= index {
                 require_current_leases(&self.node, false)?;
                 next.push(chunk(reached, Vec::new(), is_drained));
-                (sent_secs, sent_at) = (Some(reached.unix_ms / 1000), Instant::now());
+                sent_secs = Some(reached.unix_ms / 1000);
+                sent_at = Instant::now();
             }
             index = index.max(reached.index);
+
             for chunk in next {
                 if !send(chunks, Ok(chunk)).await {
                     return Ok(());
@@ -268,6 +278,7 @@ impl LeasesService {
             if chunks.is_closed() {
                 return Ok(());
             }
+
             if is_drained {
                 let due = if reached.index < index {
                     Instant::now()
@@ -308,6 +319,7 @@ impl Leases for LeasesService {
         let request = request.into_inner();
         require_current_leases(&self.node, request.stale)?;
         let _records = self.node.replica().lock().keep_records()?;
+
         if self
             .node
             .replica()
@@ -319,12 +331,12 @@ impl Leases for LeasesService {
                 "the frontends are handing over their leases after a restore",
             ));
         }
+
         let selection = Selection::read(request.selection, &self.node.replica().lock().machine)?;
-        let (permit, service, (chunks, receiver)) = (
-            acquire_permit(&self.queries)?,
-            self.clone(),
-            mpsc::channel(2),
-        );
+        let permit = acquire_permit(&self.queries)?;
+
+        let service = self.clone();
+        let (chunks, receiver) = mpsc::channel(2);
         tokio::spawn(async move {
             let result = service
                 .run_query(selection, request.with_info, &chunks)
@@ -346,11 +358,10 @@ impl Leases for LeasesService {
         let request = request.into_inner();
         require_current_leases(&self.node, false)?;
         let selection = Selection::read(request.selection, &self.node.replica().lock().machine)?;
-        let (permit, service, (chunks, receiver)) = (
-            acquire_permit(&self.watches)?,
-            self.clone(),
-            mpsc::channel(2),
-        );
+        let permit = acquire_permit(&self.watches)?;
+
+        let service = self.clone();
+        let (chunks, receiver) = mpsc::channel(2);
         tokio::spawn(async move {
             if let Err(status) = service
                 .run_watch(

@@ -113,11 +113,13 @@ impl MembersService {
             authorize(&self.admin.replica, request, roles, &subject)?;
             return self.step(&change?, None).await.map(Response::new);
         }
+
         let call = AuditedCall::start(&self.admin.replica, request, roles, &subject)?;
         let change = match change {
             Ok(change) => change,
             Err(malformed) => return call.end(Err(malformed)),
         };
+
         let service = self.clone();
         let step = tokio::spawn(async move {
             match service.step(&change, Some(&call)).await {
@@ -149,6 +151,7 @@ impl MembersService {
             self.flush_records().await?;
             self.cancel_join(change).await?;
         }
+
         // A former leader cannot record events, so record this one and the call's result before the handover.
         let is_handover = matches!(change, Change::Lead(_));
         let (changed, mut result) = node.change_members(change, dry_run || is_handover).await;
@@ -166,6 +169,7 @@ impl MembersService {
             // The change remains in effect even if this fails.
             let _ = self.flush_records().await;
         }
+
         if let Some(call) = call
             && is_handover
             && changed
@@ -175,6 +179,7 @@ impl MembersService {
                 call.predict("");
             }
         }
+
         let waits_for = match result {
             Ok(()) => String::new(),
             Err(ChangeError::Pending(what)) => what,
@@ -185,6 +190,7 @@ impl MembersService {
                 return Err(Status::unavailable(format!("{why}: try again")));
             }
         };
+
         let mut nodes = view::store_nodes(&node.metrics_now(), &node.processes());
         // After a handover, the new leader has just made contact, although this node's last RPCs to it were aborted.
         for node in &mut nodes {
@@ -204,6 +210,7 @@ impl MembersService {
         let (Change::Remove(name) | Change::Replace(name, _)) = change else {
             return Ok(());
         };
+
         let role = Role::Store.to_string();
         if self
             .admin
@@ -247,6 +254,7 @@ impl MembersService {
         {
             return Ok(());
         }
+
         let mut older = self.admin.node.older_members();
         older.retain(|name| !matches!(change, Change::Remove(leaving) if leaving == name));
         if older.is_empty() {
@@ -286,6 +294,7 @@ pub(super) fn node(node_name: &str, address: &str) -> Result<NodeAddress, Status
     if address.len() > ADDRESS_LEN_MAX {
         return Err(Status::invalid_argument("the node's address is too long"));
     }
+
     tls::endpoint(address).map_err(|error| Status::invalid_argument(error.to_string()))?;
     if address
         .parse::<SocketAddr>()
@@ -295,6 +304,7 @@ pub(super) fn node(node_name: &str, address: &str) -> Result<NodeAddress, Status
             "{address} is a wildcard address: specify the address that other nodes use to reach {name}"
         )));
     }
+
     Ok(NodeAddress {
         name,
         address: address.to_owned(),
