@@ -88,7 +88,8 @@ impl Connection {
         .concat()
         {
             if self.server != *server {
-                (self.server, self.stream) = (server.clone(), None);
+                self.server.clone_from(server);
+                self.stream = None;
             }
             match execute(job, self).await {
                 Ok(Verdict::Refused(why)) => {
@@ -99,6 +100,7 @@ impl Connection {
                 outcome => return outcome,
             }
         }
+
         reasons.sort();
         if is_refused {
             Ok(Verdict::Refused(reasons.join("; ")))
@@ -123,6 +125,7 @@ impl Connection {
                     response.response_code
                 )));
             }
+
             soa_records += response
                 .answers
                 .iter()
@@ -131,6 +134,8 @@ impl Connection {
             for record in response.answers {
                 visit(record);
             }
+
+            // A zone transfer starts and ends with the zone's SOA record.
             if soa_records >= 2 {
                 return Ok(());
             }
@@ -154,6 +159,7 @@ impl Connection {
                 .finalize(signer, clock::unix_ms() / 1000)
                 .map_err(|error| self.problem(error))?;
         }
+
         let request = message.to_vec().map_err(|error| self.problem(error))?;
         self.round_trip(&request).await
     }
@@ -171,6 +177,7 @@ impl Connection {
                     .await
                     .map_err(|error| self.problem(error))?,
             };
+
             if clock::now() >= *self.leader_until.borrow() {
                 return Err(Problem::NotLeading);
             }
@@ -212,6 +219,7 @@ impl Server for Connection {
             .add_query(Query::query(self.apex()?, RecordType::SOA))
             .add_answers(prerequisites)
             .add_authorities(changes);
+
         let signed = self
             .signer
             .as_ref()
@@ -221,6 +229,7 @@ impl Server for Connection {
             .map_err(|error| self.problem(error))?
             .flatten();
         let request = message.to_vec().map_err(|error| self.problem(error))?;
+
         let bytes = self.round_trip(&request).await?;
         let is_response = |response: &Message| {
             (response.id, response.message_type) == (message.id, MessageType::Response)
@@ -229,6 +238,7 @@ impl Server for Connection {
             .ok()
             .filter(is_response)
             .ok_or_else(|| self.problem("invalid DNS response"))?;
+
         let why = match (
             response.signature().and_then(|record| record.data.error),
             response.response_code,

@@ -55,8 +55,10 @@ struct Term<'u> {
     keys: KeyFile,
     zones: BTreeMap<String, Zone>,
     in_flight: FuturesUnordered<BoxFuture<'static, JobResult>>,
-    /// Addresses and names of the jobs that are in flight or whose results are not committed yet.
-    busy: (BTreeSet<u128>, BTreeSet<String>),
+    /// The addresses of the jobs that are in flight or whose results are not committed yet.
+    busy_addresses: BTreeSet<u128>,
+    /// The names of the same jobs.
+    busy_names: BTreeSet<String>,
     results: Vec<(NameJob, Verdict)>,
 }
 
@@ -68,11 +70,11 @@ pub(crate) async fn run(outbox: Outbox, keys_file: Option<PathBuf>) {
                 .network()
                 .is_some_and(|network| !network.to_wire().zones.is_empty())
     };
+
     let outbox = &outbox;
     let state = Arc::clone(&outbox.node.replica().lock().dns);
     let keys = || KeyFile::new(keys_file.clone());
     let work = |leader_until: watch::Receiver<LocalTime>| {
-        let (zones, in_flight, busy, results) = Default::default();
         let search = Search {
             replica: outbox.node.replica(),
             outbox,
@@ -84,10 +86,11 @@ pub(crate) async fn run(outbox: Outbox, keys_file: Option<PathBuf>) {
             state: &state,
             leader_until,
             keys: keys(),
-            zones,
-            in_flight,
-            busy,
-            results,
+            zones: BTreeMap::new(),
+            in_flight: FuturesUnordered::new(),
+            busy_addresses: BTreeSet::new(),
+            busy_names: BTreeSet::new(),
+            results: Vec::new(),
         };
         join(term.work(), search.run()).map(drop)
     };
@@ -118,6 +121,7 @@ async fn commit(outbox: &Outbox, results: Vec<(NameJob, Verdict)>) -> Vec<NameJo
             problem,
         }
     };
+
     let command = Command::NameResults(results.iter().map(result).collect());
     outbox.commit(command).await;
     results.into_iter().map(|(job, _)| job).collect()
@@ -147,8 +151,8 @@ impl Term<'_> {
     }
 
     fn release(&mut self, job: &NameJob) {
-        self.busy.0.remove(&job.address);
-        self.busy.1.remove(&job.row.fqdn);
+        self.busy_addresses.remove(&job.address);
+        self.busy_names.remove(&job.row.fqdn);
     }
 
     fn start_jobs(&mut self) {
@@ -156,6 +160,7 @@ impl Term<'_> {
         if now >= *self.leader_until.borrow() {
             return;
         }
+
         let mut jobs = Vec::new();
         {
             let machine = &self.outbox.node.replica().lock().machine;
@@ -163,6 +168,7 @@ impl Term<'_> {
             if machine.is_rolled_back() {
                 return;
             }
+
             let refused = machine.refused_names();
             for name in machine
                 .pending_zones()
@@ -171,11 +177,12 @@ impl Term<'_> {
                 let zone = self.zones.entry(name.to_owned()).or_default();
                 let mut pending = machine.pending_names(name).take(NAMES_PER_BATCH);
                 while self.in_flight.len() + jobs.len() < IN_FLIGHT_MAX
-                    && self.busy.0.len() < NAMES_PER_BATCH / 2
+                    && self.busy_addresses.len() < NAMES_PER_BATCH / 2
                     && zone.capacity(now) > 0
                 {
                     let is_idle = |address, row: &v1::NameRow| {
-                        !self.busy.0.contains(&address) && !self.busy.1.contains(&row.fqdn)
+                        !self.busy_addresses.contains(&address)
+                            && !self.busy_names.contains(&row.fqdn)
                     };
                     let next =
                         pending.find_map(|(address, row)| is_idle(address, row).then_some(address));
@@ -189,8 +196,9 @@ impl Term<'_> {
                     else {
                         break;
                     };
-                    self.busy.0.insert(address);
-                    self.busy.1.insert(job.row.fqdn.clone());
+
+                    self.busy_addresses.insert(address);
+                    self.busy_names.insert(job.row.fqdn.clone());
                     zone.in_flight += 1;
                     jobs.push((
                         name.to_owned(),
@@ -203,6 +211,7 @@ impl Term<'_> {
                 }
             }
         }
+
         for (name, configured, job) in jobs {
             self.start_job(name, configured.unwrap_or_default(), job);
         }
@@ -220,6 +229,7 @@ impl Term<'_> {
             .pop()
             .filter(|(to, _)| *to == server)
             .map(|(_, stream)| stream);
+
         let mut connection = Connection {
             zone: name,
             server,
@@ -247,6 +257,7 @@ impl Term<'_> {
         let replica = self.outbox.node.replica();
         let zone = self.zones.entry(connection.zone.clone()).or_default();
         zone.in_flight -= 1;
+
         let subject = format!("zone {}", connection.zone);
         let verdict = match outcome {
             Ok(verdict) => verdict,
@@ -266,6 +277,7 @@ impl Term<'_> {
                 return self.release(&job);
             }
         };
+
         zone.record_response(&connection.server, matches!(verdict, Verdict::Refused(_)));
         zone.idle
             .extend(connection.stream.map(|stream| (connection.server, stream)));
@@ -278,6 +290,7 @@ impl Term<'_> {
                 false,
             );
         }
+
         let update = if job.is_reverse {
             &job.row.reverse
         } else {
@@ -297,6 +310,7 @@ impl Term<'_> {
             )),
             Verdict::Refused(why) => Some(("an update is refused", why.as_str())),
         };
+
         if let Some((what, why)) = failure.filter(|(what, _)| zone.reports.admit(what, now)) {
             let reason = format!(
                 "{} for {}: {why}. See `leasehold names --unfinished`",

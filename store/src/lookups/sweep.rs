@@ -2,8 +2,7 @@
 
 use std::time::Duration;
 
-use leasehold_model::host::Host;
-use leasehold_model::host::HostName;
+use leasehold_model::host::{Host, HostName};
 use leasehold_model::network::Network;
 use leasehold_proto::v1;
 use leasehold_store_core::lookups::answer::{self, NAME_PREFIX};
@@ -56,6 +55,7 @@ async fn round(replica: &SharedReplica, committer: &Committer, is_new_network: b
                 return is_complete;
             };
             after = last.name.clone();
+
             let answers = hosts.into_iter().filter(|host| host.answer().is_some());
             let (gone, kept): (Vec<_>, Vec<_>) =
                 answers.partition(|host| is_gone(&replica, &network, host));

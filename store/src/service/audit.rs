@@ -147,6 +147,7 @@ pub(crate) fn authorize<T>(
             ..record_of(request, subject)
         };
         log(&record);
+
         let mut replica = replica.lock();
         if replica.audit_queue.admit_denied(&record) {
             replica.record_call(&record);
@@ -181,6 +182,7 @@ impl AuditedCall {
     ) -> Result<Self, Status> {
         let caller = authorize(replica, request, roles, subject)?;
         let record = record_of(request, subject);
+
         let mut locked = replica.lock();
         let is_repeat = |(last, until_ms): &mut (AuditRecord, u64)| {
             record.unix_ms <= *until_ms
@@ -198,6 +200,7 @@ impl AuditedCall {
             .repeated
             .take_if(is_repeat)
             .map_or(record, |(first, _)| first);
+
         locked
             .audit_queue
             .in_flight
@@ -268,6 +271,7 @@ impl AuditedCall {
             Ok(response) => describe(response),
             Err(status) => describe_failure(status),
         };
+
         // A redirected call is logged by the leader.
         if !result
             .as_ref()
@@ -275,6 +279,7 @@ impl AuditedCall {
         {
             log(&record);
         }
+
         let mut replica = self.replica.lock();
         replica.audit_queue.in_flight.remove(&record.id);
         replica.record_call(&record);
@@ -331,6 +336,7 @@ impl<'a> JoinAudit<'a> {
         } = self;
         (record.result, record.reason) =
             failure.map_or_else(|| ("done".to_owned(), String::new()), describe_failure);
+
         let mut replica = replica.lock();
         if replica.audit_queue.in_flight.remove(&record.id).is_some()
             || replica.audit_queue.admit_denied(&record)

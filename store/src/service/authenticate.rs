@@ -67,6 +67,7 @@ impl Authenticator {
             Ok(credential) => credential,
             Err(status) => return status.into_http(),
         };
+
         let Ok(response) = services.oneshot(request).await;
         let Some(credential) = credential else {
             return response;
@@ -85,6 +86,7 @@ impl Authenticator {
         else {
             return Ok(None);
         };
+
         let peer = request.extensions().get::<PeerInfo>();
         if peer.is_none_or(|peer| {
             peer.caller
@@ -95,12 +97,14 @@ impl Authenticator {
                 "only a store node may call on behalf of someone else",
             ));
         }
+
         let call = call_name(request.uri()).unwrap_or_default();
         if !FORWARDABLE.iter().any(|prefix| call.starts_with(prefix)) {
             return Err(Status::permission_denied(
                 "this RPC cannot be called on behalf of someone else",
             ));
         }
+
         let principal = self.check(&credential).await?;
         let caller = Caller::Authenticated(Arc::new(principal.identity.clone()));
         let serial = principal.serial.as_deref().map(Arc::from);
@@ -145,6 +149,7 @@ impl Authenticator {
         {
             return Err(format!("its chain is longer than {CHAIN_BYTES_MAX} bytes"));
         }
+
         let material = self
             .security
             .material()
@@ -163,6 +168,7 @@ impl Authenticator {
                 info.identity
             ));
         }
+
         Ok(Principal {
             identity: info.identity,
             expires_unix_secs: info.not_after_unix_secs,
@@ -186,6 +192,7 @@ impl Authenticator {
             expires_unix_secs,
             ..
         } = info.unwrap_or_default();
+
         let identity = (role
             .parse()
             .and_then(|role| Identity::new(self.cluster.as_str(), role, name)))
@@ -211,6 +218,7 @@ impl Authenticator {
         if self.node.replica().lock().clock.is_some() {
             return None;
         }
+
         let address = self.node.metrics_now().leader?.address;
         let mut leader = CredentialsClient::new(self.connections.get(&address).ok()?);
         let request = v1::CheckTokenRequest {
@@ -234,6 +242,7 @@ pub(super) fn find_token(replica: &Replica, hash: &[u8]) -> Result<v1::CheckToke
             "this node has not joined a cluster yet",
         ));
     }
+
     let row = replica.machine.api_token(hash, unix_secs()).ok_or_else(|| {
         Status::unauthenticated(
             "the token or session is unknown, revoked or expired: log in again, or create a token with \

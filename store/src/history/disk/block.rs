@@ -76,11 +76,13 @@ impl Block {
     }
 
     fn push(&mut self, (old_numbers, old_strings): Fields<'_>, change: &Change) {
-        let (mut out, (numbers, strings)) = (Writer(&mut self.bytes), fields(change));
+        let mut out = Writer(&mut self.bytes);
+        let (numbers, strings) = fields(change);
         out.numbers(&old_numbers, &numbers);
         for (old, new) in old_strings.iter().zip(&strings) {
             out.bytes(old, new);
         }
+
         subject::for_each(change, |subject| {
             // The sources of a MAC address usually agree.
             let hash = subject.hash();
@@ -120,6 +122,7 @@ fn fields(change: &Change) -> Fields<'_> {
         | prefix.map_or(0, |prefix| {
             HAS_PREFIX | u64::from(prefix.length_bits) << FLAG_BITS
         });
+
     let numbers = [
         flags,
         change.place.into(),
@@ -172,6 +175,7 @@ fn from_fields(
         relay,
         link_address,
     ] = path;
+
     let path = RelayPath {
         relay,
         link_address,
@@ -181,6 +185,7 @@ fn from_fields(
         subscriber_id,
         link_layer,
     };
+
     let narrow = |number: u64| u32::try_from(number).ok();
     let holder = Holder {
         prefix: (flags & HAS_PREFIX != 0).then_some(Prefix {
@@ -223,6 +228,7 @@ pub(super) fn decode(
         strings
             .iter_mut()
             .try_for_each(|field| input.bytes(field))?;
+
         // Skip most changes before allocating them.
         let [address, duid, ..] = &strings;
         match subject {
@@ -231,6 +237,7 @@ pub(super) fn decode(
             _ => changes.push(from_fields(id, numbers, strings.clone())?),
         }
     }
+
     changes.retain(|change| subject.is_none_or(|subject| subject.matches(change)));
     Some(changes)
 }

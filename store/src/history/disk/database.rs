@@ -44,6 +44,7 @@ impl Database {
                 ..own
             });
         }
+
         // The node was just upgraded, possibly for the second time.
         for span in own.recorded {
             spans::add(&mut mark.recorded, span);
@@ -69,8 +70,10 @@ impl Database {
         outgoing: Vec<Change>,
         mark: &mut HistoryMark,
     ) -> Result<(), DiskError> {
-        let (meta, changes, mut batch) =
-            (self.db.meta()?, self.db.changes()?, HistoryBatch::default());
+        let meta = self.db.meta()?;
+        let changes = self.db.changes()?;
+
+        let mut batch = HistoryBatch::default();
         for block in blocks {
             batch.put(changes, &block.id.key(Table::Blocks), &block.bytes);
             for bits in &block.lengths_bits {
@@ -79,11 +82,13 @@ impl Database {
                 }
             }
         }
+
         if !outgoing.is_empty() {
             let value = OutgoingChanges { changes: outgoing }.encode_to_vec();
             batch.put(meta, &outgoing_key(mark.next_outgoing), &value);
             mark.next_outgoing += 1;
         }
+
         // Both releases use the same queue. The index stays 0 unless release 0.2.0 runs again.
         let legacy = HistoryMark {
             index: 0,
@@ -111,6 +116,7 @@ impl Database {
                 .or_default()
                 .push(change);
         }
+
         for (id, offered) in by_block {
             let key = id.key(Table::Blocks);
             let known_len = changes.len();
@@ -230,6 +236,7 @@ impl Database {
         else {
             return Ok(None);
         };
+
         let (key, value) = row?;
         let parts = key
             .last_chunk()
@@ -296,6 +303,7 @@ fn merge(
             }
         }
     }
+
     for old in legacy {
         if !visit(old?) {
             return Ok(false);

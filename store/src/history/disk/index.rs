@@ -82,6 +82,7 @@ pub(super) fn add(
             .or_default()
             .extend(entries);
     }
+
     let added: usize = days.values().map(Vec::len).sum();
     if let Some(Unsorted { writes, entries }) = before
         && writes < UNSORTED_WRITES_MAX
@@ -100,6 +101,7 @@ pub(super) fn add(
             entries: entries + added,
         });
     }
+
     for row in meta.rows(UNSORTED_KEY, &[]) {
         let (key, value) = row?;
         days.entry(day_of_unsorted(db, &key)?)
@@ -107,6 +109,7 @@ pub(super) fn add(
             .extend_from_slice(value.as_chunks().0);
         batch.delete(meta, &key);
     }
+
     let sequence = db.sequence().to_be_bytes();
     let bucket_of = |entry: &Entry| bucket(split(*entry).0);
     for (day, mut entries) in days {

@@ -74,6 +74,7 @@ impl AdminService {
                 newest,
             }
         };
+
         match self.propose(command).await? {
             Outcome::Declared(epochs) => {
                 let what = if request.withdraw {
@@ -110,6 +111,7 @@ impl AdminService {
         self.prepare_declaration(&frontend).await?;
         let newest = newest_epoch_if_down(&self.replica.lock(), &frontend)?;
         self.require_format(FORMAT_SECOND)?;
+
         match self
             .propose(Command::RemoveFrontend {
                 frontend: frontend.clone(),
@@ -141,12 +143,14 @@ impl AdminService {
             .map_err(|error| Status::invalid_argument(error.to_string()))?;
         self.require_leader(errors::no_quorum).await?;
         self.require_format(FORMAT_SECOND)?;
+
         let covering = to_free(&self.replica.lock(), address, request.prefix_length)?;
         let not_leased = || {
             let address = std::net::Ipv6Addr::from_bits(address);
             Status::not_found(format!("{address} is not leased: there is nothing to free"))
         };
         let (prefix, mut ended) = covering.ok_or_else(not_leased)?;
+
         match self.propose(Command::FreeLease(prefix)).await? {
             Outcome::LeaseFreed(true) => {
                 let mut replica = self.replica.lock();
@@ -181,6 +185,7 @@ impl AdminService {
         let frontend = parse_frontend(&request.frontend)?;
         self.prepare_write().await?;
         require_known(&self.replica.lock(), &frontend)?;
+
         match self
             .propose(Command::Drain {
                 frontend: frontend.clone(),
@@ -247,6 +252,7 @@ impl AdminService {
                 lost_valid_until_ms: until,
             }
         });
+
         v1::ListConflictsAnswer {
             conflicts: conflicts.collect(),
             clock: replica.wall_clock.readings().to_vec(),
@@ -285,6 +291,7 @@ fn to_free(
     if all.is_empty() {
         return Ok(pool_lease.map(|lease| (lease.prefix, view::lease(replica, &lease))));
     }
+
     // After a reserved prefix is resized, the address is in two prefixes, only one of which is in use.
     all.extend(pool_lease.as_ref().map(|lease| lease.prefix));
     let mut matching = all
@@ -300,6 +307,7 @@ fn to_free(
             "this address is part of {all}: specify the prefix to free, with its length"
         )));
     };
+
     let fixed = machine
         .reservation(prefix)
         .and_then(|reservation| machine.fixed_lease(reservation));
@@ -330,6 +338,7 @@ fn require_known(replica: &Replica, frontend: &FrontendId) -> Result<(), Status>
         .map(|s| s.frontend)
         .chain(partners)
         .collect();
+
     let is_named = replica.machine.network().is_some() && replica.machine.is_configured(frontend);
     if is_named || known.contains(frontend) {
         return Ok(());

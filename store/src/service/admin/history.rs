@@ -76,6 +76,7 @@ impl Subjects {
                 .prefix()
                 .map(|prefix| (HistoryQuery::Address(prefix.bits()), true)),
         );
+
         let mut addresses = Vec::new();
         let mut routers = BTreeSet::new();
         for (hit, record) in matches.iter() {
@@ -106,6 +107,7 @@ impl Subjects {
                 queries.insert(HistoryQuery::Address(prefix.bits()), true);
             }
         }
+
         Self {
             queries,
             needle,
@@ -134,6 +136,7 @@ impl Subjects {
                 self.queries.entry(HistoryQuery::Client(duid)).or_default();
             }
         }
+
         // A lease that ends after this point is in the history by the time that is read, and is filtered out then.
         let queries = self.queries.keys().take(QUERIES_MAX);
         let states: Vec<_> = queries
@@ -203,6 +206,7 @@ impl AdminService {
                 ));
             }
         };
+
         let mut matches = Matches::new(&self.replica, ASSIGNMENTS_MAX);
         matches.add_exact(&needle).await;
         self.assignments_of(
@@ -228,6 +232,7 @@ impl AdminService {
             let [mut missing, mut gaps] =
                 [period, None].map(|during| history.missing(during, now, !stale));
             let (assignments, more) = subjects.read(history, &replica, during)?;
+
             let held = assignments
                 .iter()
                 .map(|assignment| span(assignment.from_unix_ms, assignment.until_unix_ms));
@@ -236,6 +241,7 @@ impl AdminService {
             for gap in gaps {
                 spans::add(&mut missing, gap);
             }
+
             let near = held.map(|held| {
                 span(
                     held.from_unix_ms.saturating_sub(REPORT_DELAY_MS),
@@ -266,6 +272,7 @@ impl AdminService {
             if request.after.is_empty() {
                 history.save();
             }
+
             let now = clock::unix_ms();
             // Compute the gaps first, so that no period counts as covered unless its changes are included.
             let missing = history.missing(request.during, now, !request.stale);
@@ -287,12 +294,14 @@ impl AdminService {
     ) -> Result<v1::MergeHistoryAnswer, Status> {
         // Only the leader can write the audit log.
         self.require_leader(errors::no_quorum).await?;
+
         for span in pages
             .iter()
             .flat_map(|page| page.complete.iter().chain(&page.outages))
         {
             during(Some(*span))?;
         }
+
         let merged = self.with_history(false, |history| {
             Ok(pages
                 .into_iter()
@@ -368,6 +377,7 @@ fn current_state(
             )
         }
     };
+
     let matches_client =
         |duid: &Duid| !matches!(query, HistoryQuery::Client(requested) if requested != duid);
     let reserved = addresses
@@ -388,10 +398,12 @@ fn current_state(
     let active = leases.filter(|(_, lease)| {
         lease.state == LeaseState::Active && matches_client(&lease.binding.duid)
     });
+
     let registered = addresses
         .iter()
         .filter_map(|address| machine.registration(*address));
     let registered = registered.filter(|registration| matches_client(&registration.duid));
+
     let record = active.map(|(kind, lease)| {
         (
             kind,
@@ -404,6 +416,7 @@ fn current_state(
             ChangedRecord::Registration(Arc::clone(registration)),
         )
     });
+
     let clocks = replica.last_clocks().unwrap_or(Clocks {
         time: replica.time(),
         unix_ms: clock::unix_ms(),

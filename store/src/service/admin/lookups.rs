@@ -41,12 +41,11 @@ impl Replica {
 
     fn lookup_info(&self, queue: &LookupQueue) -> v1::LookupInfo {
         let mut info = queue.info.clone();
-        (info.links, info.answers) = (
-            self.links_of(&info.name).count() as u64,
-            self.answers_of(&info.name),
-        );
+        info.links = self.links_of(&info.name).count() as u64;
+        info.answers = self.answers_of(&info.name);
         info.pending = queue.pending() as u64;
         info.removals_held = queue.removals.held() as u64;
+
         if let Some((failure, at)) = &queue.failure
             && clock::now() < *at + SHOWN_FOR
         {
@@ -71,12 +70,14 @@ impl Replica {
                     format!("lookup {name} is failing: {problem}"),
                 ));
             }
+
             if let held @ 1.. = queue.removals.held() {
                 let text = format!(
                     "lookup {name} is refusing many known clients, or omitting their addresses; answers kept: {held}"
                 );
                 warnings.push(Warning::new(WarningCode::LookupRemovalsHeld, text));
             }
+
             if let Some((at, why)) = &queue.invalid
                 && clock::now() < *at + SHOWN_FOR
             {
@@ -134,6 +135,7 @@ pub(super) fn displaced_answers<'a>(
                     .1,
             );
         };
+
         for name in &host.settings().classes {
             if new.classes.iter().all(|class| class.name != *name) {
                 return Some(format!(
@@ -141,6 +143,7 @@ pub(super) fn displaced_answers<'a>(
                 ));
             }
         }
+
         if link.prefixes == old_link.prefixes {
             return None;
         }
@@ -150,6 +153,7 @@ pub(super) fn displaced_answers<'a>(
             .find_map(|prefix| new.reservation_error(Some(link), *prefix))?;
         Some(format!("the answer would become invalid: {error}"))
     };
+
     let answers =
         answer::after(machine, answer::NAME_PREFIX).filter(|host| host.answer().is_some());
     answers.filter_map(move |host| Some((&**host, loss(host)?)))
@@ -205,11 +209,13 @@ impl Client {
         };
         let link = machine.network()?.link(lease.binding.link)?;
         let duid = lease.binding.duid.as_bytes();
+
         let keys =
             AnswerKeys::of_client(link, duid, lease.extra.as_ref().and_then(LeaseExtra::relay))?;
         if let Some(host) = machine.answer(&keys) {
             return Self::of_answer(machine, host);
         }
+
         Some(Self {
             lookup: link.lookup.as_ref()?.name.clone(),
             link: link.name.clone(),
@@ -248,6 +254,7 @@ impl AdminService {
     ) -> Result<v1::LookupClientAnswer, Status> {
         self.prepare_write().await?;
         let client = self.find_client(request).await?;
+
         // A request that is in flight may return what the system knew before the operator's change.
         self.await_lookup(&client, None).await;
         if let Some(queue) = self.lookup_queue(&client.lookup) {
@@ -260,6 +267,7 @@ impl AdminService {
                 queue.removals.confirm(host.name.clone());
             }
         }
+
         let mut response = v1::LookupClientAnswer {
             link: client.link.clone(),
             duid: client.duid.clone(),
@@ -284,6 +292,7 @@ impl AdminService {
                 }
             };
         }
+
         if request.reconfigure
             && client.accepts_reconfigure
             && let Ok(duid) = Duid::new(&client.duid)
@@ -313,6 +322,7 @@ impl AdminService {
             matches.add_overlapping(prefix);
         }
         matches.add_exact(&needle).await;
+
         let mut clients = BTreeMap::new();
         for (_, record) in matches.iter() {
             if let Some(client) = Client::of_record(&self.replica.lock().machine, record)
@@ -321,6 +331,7 @@ impl AdminService {
                 clients.insert(client.key.clone(), client);
             }
         }
+
         if clients.len() > 1 || matches.more {
             let described =
                 clients
@@ -342,6 +353,7 @@ impl AdminService {
                 "several clients match; name one of them: {described}"
             )));
         }
+
         clients.into_values().next().ok_or_else(|| {
             Status::not_found(
                 "no such client has a stored answer or a lease; it is looked up when it next sends a message",

@@ -128,6 +128,7 @@ fn info(replica: &Replica, view: &PoolView, with_shares: bool) -> v1::PoolInfo {
         .and_then(|n| n.relationship(view.relationship));
     let pool = replica.machine.pool(view.id);
     let link = pool.and_then(|pool| replica.machine.network()?.link(pool.link));
+
     // A shrinking pool has slots beyond those that it offers.
     let offered = replica
         .machine
@@ -136,6 +137,7 @@ fn info(replica: &Replica, view: &PoolView, with_shares: bool) -> v1::PoolInfo {
     let geometry = offered
         .map(|pool| &pool.geometry)
         .or(pool.map(|pool| &pool.geometry));
+
     v1::PoolInfo {
         name: view.name.clone(),
         link_name: link.map(|link| link.name.clone()).unwrap_or_default(),

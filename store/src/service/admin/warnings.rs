@@ -43,6 +43,7 @@ pub(super) fn all(
         WarningCode::ElectionBlocked,
         metrics.blocked.as_ref().map(ToString::to_string),
     ));
+
     if replica.manager.is_leading() {
         // After data loss, frontends are refused on purpose, and must not be restarted.
         if replica.machine.data_loss().is_empty() {
@@ -64,6 +65,7 @@ pub(super) fn all(
             WarningCode::RelaysUnrestricted,
             open_interfaces(replica),
         ));
+
         if let Some(network) = replica.machine.network() {
             let links = network
                 .links
@@ -90,6 +92,7 @@ pub(super) fn all(
             ));
         }
     }
+
     warnings.extend(processes::warnings(replica, nodes));
     if replica.time() < replica.machine.grants_held_until() {
         // The restore has accounted for these leases, and another would only restart the wait.
@@ -115,6 +118,7 @@ pub(super) fn data_loss(machine: &Machine, network: Option<&Network>) -> Option<
     if frontends.is_empty() {
         return None;
     }
+
     let frontends = abridged(&Vec::from_iter(frontends));
     let problem = if machine.is_rolled_back() {
         format!(
@@ -162,6 +166,7 @@ fn unserved_relationships(replica: &Replica) -> Vec<String> {
     let may_serve = |name: &str| {
         FrontendId::new(name).is_ok_and(|f| statuses.get(&f) == Some(&PartnerStatus::Unreachable))
     };
+
     let mut texts = Vec::new();
     for r in relationships(replica) {
         if r.primary_live || r.secondary_live {
@@ -240,6 +245,7 @@ fn unserved_links(replica: &Replica) -> Vec<String> {
         .links()
         .map(|down| ((down.frontend, down.link), down.reason.to_string()))
         .collect();
+
     let mut warnings = Vec::new();
     for link in down.keys().map(|(_, link)| *link).collect::<BTreeSet<_>>() {
         for relationship in replica.manager.relationships_on(link) {
@@ -251,6 +257,7 @@ fn unserved_links(replica: &Replica) -> Vec<String> {
             if reasons.is_empty() {
                 continue;
             }
+
             let serves = |f: &&FrontendId| {
                 statuses.get(*f) == Some(&PartnerStatus::Serving)
                     && !down.contains_key(&((*f).clone(), link))
@@ -293,6 +300,7 @@ fn full_pools(replica: &Replica) -> Vec<Warning> {
             Warning { subject: name.to_owned(), ..Warning::new(WarningCode::PoolFull, text) }
         })
         .collect();
+
     full.sort_by(|a, b| a.subject.cmp(&b.subject));
     if full.len() > NAMES_SHOWN {
         let more = full.len() - NAMES_SHOWN;
@@ -364,6 +372,7 @@ pub(super) fn unknown_links(replica: &Replica, links: &BTreeSet<&str>) -> Vec<St
     let is_unknown = |interface: &InterfaceHealth| {
         !interface.link.is_empty() && !links.contains(interface.link.as_str())
     };
+
     // Frontends report an interface with a mistyped link a second time, with the link that was probably intended.
     let mut seen = BTreeSet::new();
     let unknown = interfaces(replica)
@@ -397,6 +406,7 @@ pub(super) fn unselectable_links(replica: &Replica, network: &Network) -> Vec<St
     {
         return Vec::new();
     }
+
     let attached: BTreeSet<&String> = interfaces(replica)
         .map(|(_, interface)| &interface.link)
         .collect();

@@ -34,6 +34,7 @@ impl AdminService {
             }
             after.map_or(replica.machine.last_event(), |after| after.number)
         };
+
         let is_ahead = || self.replica.lock().machine.last_event() < after;
         if is_ahead() {
             // Only the leader can distinguish an event that is still being replicated from one that does not exist.
@@ -50,6 +51,7 @@ impl AdminService {
         after: Option<v1::Revision>,
     ) -> Result<Watch<v1::PoolPiece>, Status> {
         require_current(&self.node, false)?;
+
         // A caller that comes from another cluster can continue, because the stream starts with all pools.
         let is_ahead = |after: v1::Revision| {
             let replica = self.replica.lock();
@@ -67,7 +69,9 @@ impl AdminService {
         &self,
         serve: impl FnOnce(RaftNode<Replica>, ChunkSender<P>) -> F,
     ) -> Result<Watch<P>, Status> {
-        let (permit, (chunks, receiver)) = (acquire_permit(&self.watches)?, mpsc::channel(2));
+        let permit = acquire_permit(&self.watches)?;
+
+        let (chunks, receiver) = mpsc::channel(2);
         let serving = serve(self.node.clone(), chunks.clone());
         tokio::spawn(async move {
             if let Err(status) = serving.await {
@@ -102,6 +106,7 @@ fn events_after(replica: &Replica, after: u64) -> Result<v1::EventPiece, Status>
             )),
         });
     }
+
     let events: Vec<_> = replica
         .machine
         .events_after(after)
@@ -134,6 +139,7 @@ async fn send_events(
             timeout_at(due, updates.changed()).await.ok();
             continue;
         }
+
         require_current(&node, false)?;
         after = chunk.position.map_or(after, |position| position.number);
         if !send(&chunks, Ok(chunk)).await {
@@ -159,6 +165,7 @@ async fn send_pools(
                 replica.machine.time(),
             )
         };
+
         let is_whole = last_sent.is_none();
         let mut before = last_sent.take().unwrap_or_default();
         let pools = all
@@ -168,6 +175,7 @@ async fn send_pools(
             .collect();
         let removed = before.into_keys().collect();
         last_sent = Some(all.into_iter().map(|pool| (pool.id, pool)).collect());
+
         let chunk = v1::PoolPiece {
             revision: Some(revision),
             is_whole,

@@ -56,6 +56,7 @@ impl Credentials for CredentialsService {
         } else {
             self.create(args, &call.record.name).await
         };
+
         if let Ok(v1::CreateTokenAnswer {
             info: Some(info), ..
         }) = &result
@@ -72,6 +73,7 @@ impl Credentials for CredentialsService {
     ) -> RpcResult<v1::ListTokensAnswer> {
         authorize(&self.admin.replica, &request, ADMIN, "")?;
         self.admin.ensure_current(request.get_ref().stale).await?;
+
         let replica = self.admin.replica.lock();
         let now = unix_secs();
         let tokens = replica
@@ -199,6 +201,7 @@ impl CredentialsService {
                 "you cannot revoke your own certificate: use another administrator's profile",
             ));
         }
+
         self.admin.prepare_write().await?;
         if identity.role() == Role::Store
             && self.members().iter().any(|member| member.name == *name)
@@ -207,6 +210,7 @@ impl CredentialsService {
                 "{name} is a member of the store: run `leasehold nodes remove {name}` first"
             )));
         }
+
         let known = self.names_in_use(identity.role()).contains(name);
         if !known
             && let Some(role) = Role::ALL
@@ -217,6 +221,7 @@ impl CredentialsService {
                 "{name} has the role {role}: use `--role {role}`"
             )));
         }
+
         let holder = v1::HolderRow {
             role: args.role.clone(),
             name: name.clone(),
@@ -236,6 +241,7 @@ impl CredentialsService {
             .admin
             .propose(Command::Credentials(Box::new(command)))
             .await?;
+
         self.enforce_revocations();
         match outcome {
             Outcome::Credentials(result) => result.map_err(refused),
@@ -319,6 +325,7 @@ impl CredentialsService {
             .iter()
             .filter(|holder| holder.role == role.as_str());
         let mut names: BTreeSet<String> = holders.map(|holder| holder.name.clone()).collect();
+
         match role {
             Role::Store => names.extend(members.into_iter().map(|member| member.name)),
             Role::Frontend => {

@@ -36,6 +36,7 @@ impl CredentialsService {
                     .await
                     .ok();
             }
+
             let error = self
                 .renew_own()
                 .await
@@ -77,6 +78,7 @@ impl CredentialsService {
         let Some(renewed) = self.renew_if_due(own.certificates())? else {
             return Ok(());
         };
+
         // An operator may be halfway through replacing the key and certificate.
         if Material::load(tls.files()).map_err(invalid)?.certificates() != own.certificates() {
             return Ok(());
@@ -93,12 +95,14 @@ impl CredentialsService {
         let Some(first) = chain.first() else {
             return Ok(None);
         };
+
         let old = certificate_info(first).map_err(invalid)?;
         let now = unix_secs();
         // A user's offline certificate may be meant to grant temporary access.
         if !(old.renews || old.identity.role().is_node() && self.signer_file()?.exists()) {
             return Ok(None);
         }
+
         let own = self.tls()?.current();
         let age = |ca: Option<String>| {
             own.trusted()
@@ -115,10 +119,12 @@ impl CredentialsService {
         if now < old.halfway_unix_secs() && !is_own_and_early && !has_newer_ca() {
             return Ok(None);
         }
+
         if let Some(why) = own.distrust_reason(chain) {
             return Err(Status::failed_precondition(why));
         }
         self.require_member(&old.identity.node().unwrap_or_else(|| old.identity.clone()))?;
+
         let signed = self.signer()?.sign(
             &old.identity,
             &old.hosts,

@@ -24,6 +24,7 @@ impl CredentialsService {
         if let Some(name) = &name {
             self.identity(&args.role, name)?;
         }
+
         let checks = [
             (
                 TTL_SECS.contains(&args.ttl_secs),
@@ -45,6 +46,7 @@ impl CredentialsService {
         if let Some((_, why)) = checks.into_iter().find(|(is_met, _)| !is_met) {
             return Err(invalid(why));
         }
+
         self.admin.prepare_write().await?;
         self.signer()?;
         let ca_hash = self
@@ -52,6 +54,7 @@ impl CredentialsService {
             .current()
             .ca_hash()
             .ok_or_else(|| Status::internal("cannot find this node's CA"))?;
+
         // `join` tries them in order, and this node is known to be up.
         let mut members = self.members();
         members.sort_by_key(|member| member.name != self.admin.name);
@@ -64,6 +67,7 @@ impl CredentialsService {
             secret: [0; 16],
         };
         getrandom::fill(&mut token.secret).map_err(|error| Status::internal(error.to_string()))?;
+
         let info = Some(v1::TokenInfo {
             id: token.id(),
             role: args.role.clone(),
@@ -98,9 +102,11 @@ impl CredentialsService {
                 )
             });
         }
+
         if token.role != Role::Frontend {
             return None;
         }
+
         let machine = &self.admin.replica.lock().machine;
         let mut absent = machine.configured_frontends();
         for session in machine.sessions() {
@@ -128,6 +134,7 @@ impl CredentialsService {
                 "no token has that ID; see `leasehold token list`",
             ));
         }
+
         self.commit(Change::RevokeToken(id.to_owned())).await?;
         Ok(v1::RevokeTokenAnswer {})
     }
