@@ -93,6 +93,7 @@ pub(crate) async fn bootstrap(
     let is_first_start =
         config.bootstrap_until_unix_secs.is_some() && !first_start::had_cluster(config);
     let cluster_id = ClusterId::from_random(random_bytes()?).0;
+
     let empty = v1::RecoveryPlan {
         cluster_id,
         incarnation: 1,
@@ -166,6 +167,7 @@ pub(crate) async fn bootstrap(
     if let Some(call) = call {
         replica.audit_queue.push_ended(&call);
     }
+
     match plan.restore {
         Some(restore) => log_restored(&replica, total, incarnation, restore.without_waiting),
         None => {
@@ -197,6 +199,8 @@ fn parameters(
     let seed = header.map_or(Ok(random_bytes()?), |old| {
         <[u8; 16]>::try_from(old.server_duid_seed.as_slice())
     });
+
+    // Each restore increases the incarnation, even if the plan asks for a lower one.
     let incarnation = header
         .map_or(0, |old| old.incarnation.saturating_add(1))
         .max(plan.incarnation);
@@ -293,6 +297,7 @@ fn chunks(rows: Vec<(Vec<u8>, Vec<u8>)>) -> Vec<Vec<(Vec<u8>, Vec<u8>)>> {
             bytes = 0;
         }
     }
+
     if !chunk.is_empty() {
         chunks.push(chunk);
     }

@@ -147,12 +147,14 @@ impl StoreConfig {
                 address,
             }
         });
+
         let mut config = NodeConfig::new(
             &self.cluster,
             &self.name,
             members.collect(),
             self.data_dir.clone(),
         );
+
         if let Formation::Planned { members, .. } = &formation {
             let is_unlisted =
                 |member: &&NodeAddress| self.nodes.iter().all(|node| node.name != member.name);
@@ -160,6 +162,7 @@ impl StoreConfig {
                 .members
                 .extend(members.iter().filter(is_unlisted).cloned());
         }
+
         config.formation = formation;
         config.timing = self.timing;
         config.on_damage = self.on_damage;

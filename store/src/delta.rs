@@ -29,6 +29,7 @@ impl Writer<'_> {
     /// length.
     #[inline]
     pub(crate) fn bytes(&mut self, old: &[u8], new: &[u8]) {
+        // Find the common prefix eight bytes at a time, and then its remainder byte by byte.
         let words = old.as_chunks::<8>().0.iter().zip(new.as_chunks::<8>().0);
         let mut common = 8 * words.take_while(|(old, new)| old == new).count();
         common += old[common..]
@@ -36,9 +37,11 @@ impl Writer<'_> {
             .zip(&new[common..])
             .take_while(|(old, new)| old == new)
             .count();
+
         if common == old.len() && common == new.len() {
             return self.0.push(0);
         }
+
         self.varint(common as u64 + 1);
         self.varint((new.len() - common) as u64);
         self.0.extend_from_slice(&new[common..]);
@@ -54,9 +57,10 @@ impl Reader<'_> {
     }
 
     pub(crate) fn numbers(&mut self, fields: &mut [u64]) -> Option<()> {
-        fields
-            .iter_mut()
-            .try_for_each(|field| self.varint().map(|bits| *field ^= bits))
+        for field in fields {
+            *field ^= self.varint()?;
+        }
+        Some(())
     }
 
     pub(crate) fn bytes(&mut self, field: &mut Vec<u8>) -> Option<()> {
@@ -65,6 +69,7 @@ impl Reader<'_> {
                 .ok()
                 .filter(|common| *common <= field.len())?;
             let len = usize::try_from(self.varint()?).ok()?;
+
             field.truncate(common);
             field.extend_from_slice(self.0.split_off(..len)?);
         }

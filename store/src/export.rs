@@ -46,17 +46,18 @@ pub(crate) fn replay(
 ) -> Result<(Export, ExportReport), OfflineError> {
     let node = node.ok_or_else(|| OfflineError::NoData(data_dir.to_owned()))?;
     let mut machine = Machine::from_rows(&mut node.rows.into_iter()).map_err(ExportError::from)?;
+
     let applied = machine.applied().0;
     for (index, payload) in node.entries.iter().filter(|(index, _)| *index > applied) {
-        machine.apply(
-            LogIndex(*index),
-            &CommandBatch::decode(payload).map_err(ExportError::from)?,
-        );
+        let batch = CommandBatch::decode(payload).map_err(ExportError::from)?;
+        machine.apply(LogIndex(*index), &batch);
     }
+
     let Some((cluster, incarnation)) = machine.cluster().map(|(name, n)| (name.to_owned(), n))
     else {
         return Err(OfflineError::NotBootstrapped(data_dir.to_owned()));
     };
+
     let header = v1::ExportHeader {
         cluster_id: machine.cluster_id().0,
         cluster,
@@ -70,13 +71,11 @@ pub(crate) fn replay(
         header: header.clone(),
         rows: machine.rows().collect(),
     };
-    Ok((
-        export,
-        ExportReport {
-            log_error: node.log_error,
-            ..ExportReport::of(header, &machine)
-        },
-    ))
+    let report = ExportReport {
+        log_error: node.log_error,
+        ..ExportReport::of(header, &machine)
+    };
+    Ok((export, report))
 }
 
 #[cfg(test)]

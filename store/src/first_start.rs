@@ -39,12 +39,14 @@ pub(crate) async fn record(node: RaftNode<Replica>, config: StoreConfig) {
     let Some(file) = marker(&config).filter(|file| !file.exists()) else {
         return;
     };
+
     let mut metrics = node.metrics();
     while node.replica().lock().lineage().cluster_id == 0 {
         if metrics.changed().await.is_err() {
             return;
         }
     }
+
     let text = "This node has belonged to a cluster, so it will not create another if it loses its data.\n";
     if let Err(error) = replace(&file, text)
         && is_allowed(&config)

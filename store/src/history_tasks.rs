@@ -1,6 +1,6 @@
 //! Background tasks of the lease history: backfill from other nodes and backups, line output and retention.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -34,20 +34,15 @@ pub(crate) async fn fill_gaps(
     let mut last_attempt: Option<(Vec<u64>, Instant)> = None;
     loop {
         sleep(POLL_INTERVAL).await;
-        let ends = || {
-            history
-                .gaps_to_backfill(clock::unix_ms())
-                .iter()
-                .map(|gap| gap.until_unix_ms)
-                .collect::<Vec<_>>()
-        };
-        if last_attempt
-            .as_ref()
-            .is_some_and(|(known, at)| *known == ends() && at.elapsed() < RETRY_INTERVAL)
+
+        // New gaps are tried at once, and known ones only after a pause.
+        if let Some((known, at)) = &last_attempt
+            && *known == gap_ends(&history)
+            && at.elapsed() < RETRY_INTERVAL
         {
             continue;
         }
-        last_attempt = Some((ends(), Instant::now()));
+        last_attempt = Some((gap_ends(&history), Instant::now()));
 
         for node in &local.others() {
             for gap in history.gaps_to_backfill(clock::unix_ms()) {
@@ -58,6 +53,12 @@ pub(crate) async fn fill_gaps(
             }
         }
     }
+}
+
+/// Identifies the gaps by their ends, because the first gap's start moves with the retention period.
+fn gap_ends(history: &History) -> Vec<u64> {
+    let gaps = history.gaps_to_backfill(clock::unix_ms());
+    gaps.iter().map(|gap| gap.until_unix_ms).collect()
 }
 
 /// Fetches a node's records for one gap.
@@ -117,26 +118,7 @@ async fn fetch(
 
 /// Merges the lease history of the backup that the node was started with. Service does not wait for this.
 pub(crate) async fn restore(history: Option<Arc<History>>, backup: PathBuf) {
-    let merge = move || -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
-        // An unusable state is reported by the restore itself.
-        let Some(mut reader) = Reader::open(&backup, drop).ok().filter(Reader::has_history) else {
-            return Ok(());
-        };
-        let history = history.ok_or("`keep` is not set under [history] in the node file")?;
-
-        let mut changes = 0;
-        while let Some(page) = reader.next_page()? {
-            changes += page.changes.len();
-            history.backfill(page)?;
-            std::thread::sleep(PAGE_PAUSE);
-        }
-        tracing::info!(
-            event = "history_restored",
-            changes,
-            "restored the lease history from the backup"
-        );
-        Ok(())
-    };
+    let merge = move || merge_backup(history.as_deref(), &backup);
     if let Ok(Err(error)) = spawn_blocking(merge).await {
         // Log reference: The lease history in the backup was not fully restored on this node. Correct the cause, then
         // run `leasehold backup --merge-history FILE`.
@@ -145,6 +127,32 @@ pub(crate) async fn restore(history: Option<Arc<History>>, backup: PathBuf) {
             "cannot restore the lease history: {error}. To retry, run `leasehold backup --merge-history FILE`"
         );
     }
+}
+
+/// Blocks.
+fn merge_backup(
+    history: Option<&History>,
+    backup: &Path,
+) -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
+    // An unusable state is reported by the restore itself.
+    let Some(mut reader) = Reader::open(backup, drop).ok().filter(Reader::has_history) else {
+        return Ok(());
+    };
+    let history = history.ok_or("`keep` is not set under [history] in the node file")?;
+
+    let mut changes = 0;
+    while let Some(page) = reader.next_page()? {
+        changes += page.changes.len();
+        history.backfill(page)?;
+        std::thread::sleep(PAGE_PAUSE);
+    }
+
+    tracing::info!(
+        event = "history_restored",
+        changes,
+        "restored the lease history from the backup"
+    );
+    Ok(())
 }
 
 /// Continuously writes queued lines.

@@ -75,6 +75,7 @@ pub(crate) async fn watch_missing(outbox: Outbox) {
     let mut reported = Vec::new();
     loop {
         sleep(CHECK_INTERVAL).await;
+
         let missing = outbox
             .node
             .replica()
@@ -91,6 +92,7 @@ pub(crate) async fn watch_missing(outbox: Outbox) {
             );
         }
         reported = missing;
+
         if !reported.is_empty()
             && *outbox.leading.borrow()
             && let Some(name) = better_leader(&outbox, reported.len())

@@ -16,9 +16,7 @@ use futures::StreamExt;
 use futures::future::BoxFuture;
 use futures::stream::FuturesOrdered;
 use leasehold_proto::time::LocalTime;
-use leasehold_store_core::machine::{
-    Command, CommandBatch, FORMAT_RANDOM_RANGES, FORMAT_VERSION, Machine, Outcome,
-};
+use leasehold_store_core::machine::{Command, CommandBatch, FORMAT_VERSION, Machine, Outcome};
 use leasehold_store_core::manager::Token;
 use leasehold_store_raft::{NodeMetrics, NodeRole, ProposeError, RaftNode};
 use tokio::sync::{Notify, mpsc, oneshot, watch};
@@ -26,6 +24,7 @@ use tokio::sync::{Notify, mpsc, oneshot, watch};
 use crate::bootstrap::{BootstrapError, bootstrap};
 use crate::clock;
 use crate::config::StoreConfig;
+use crate::log_format;
 use crate::proposal::{AdminCommand, EntrySize, can_wait};
 use crate::replica::{Replica, STATES_INTERVAL, SharedReplica};
 
@@ -299,11 +298,9 @@ impl Leader {
         }
         self.is_admin_turn = !is_admin_turn && !self.waiting.is_empty();
 
-        if commands.is_empty() {
-            let ticks = due && self.in_flight.is_empty() && may_tick;
-            if !ticks {
-                return None;
-            }
+        let needs_tick = due && self.in_flight.is_empty() && may_tick;
+        if commands.is_empty() && !needs_tick {
+            return None;
         }
 
         // Every entry advances time.
@@ -313,7 +310,7 @@ impl Leader {
         // Each entry asks the kernel, because a generator in this process would repeat after a revert to a memory snapshot.
         let mut entropy = [0; 16];
         let has_entropy =
-            self.format >= FORMAT_RANDOM_RANGES && getrandom::fill(&mut entropy).is_ok();
+            log_format::has_entropy(self.format) && getrandom::fill(&mut entropy).is_ok();
         let entropy = has_entropy.then_some(entropy);
 
         Some((
@@ -343,18 +340,18 @@ impl Leader {
     /// The earliest time for an entry that only advances time.
     fn next_tick(&self, machine: &Machine) -> LocalTime {
         let is_backlogged = machine.next_due().is_some_and(|due| due <= machine.time());
-        self.last_tick
-            + if is_backlogged {
-                TICK_PAUSE
-            } else {
-                TIMER_PAUSE
-            }
+        let pause = if is_backlogged {
+            TICK_PAUSE
+        } else {
+            TIMER_PAUSE
+        };
+        self.last_tick + pause
     }
 
     /// Switches to this binary's format once all members support it. Switching earlier would stop members that run an
     /// older release.
     fn upgrade_format(&mut self) {
-        if self.format != FORMAT_VERSION && self.node.older_members().is_empty() {
+        if !log_format::is_current(self.format) && self.node.older_members().is_empty() {
             self.format = FORMAT_VERSION;
             tracing::info!(
                 event = "upgrade_complete",
@@ -435,11 +432,11 @@ impl Leader {
             LocalTime::NEVER
         };
 
-        let second = replica
+        let until_second_ends_ms = replica
             .recent
             .open_second_ends_ms()
             .map(|ends| ends.saturating_sub(clock::unix_ms()));
-        let second = second.map_or(STATES_INTERVAL, |ms| {
+        let longest_pause = until_second_ends_ms.map_or(STATES_INTERVAL, |ms| {
             Duration::from_millis(ms).clamp(TICK_PAUSE, STATES_INTERVAL)
         });
 
@@ -448,7 +445,10 @@ impl Leader {
             Some(until) if self.in_flight.len() < IN_FLIGHT_MAX => until,
             _ => due.min(spread),
         };
-        let pause = manager_deadline.min(next).saturating_since(now).min(second);
+        let pause = manager_deadline
+            .min(next)
+            .saturating_since(now)
+            .min(longest_pause);
         replica.next_wake = now + pause;
         pause
     }

@@ -168,6 +168,7 @@ impl HealthSampler {
     fn sample(&self) -> NodeHealth {
         let space = Space::of(&self.data_dir);
         let history = self.history.as_ref().map(|history| history.metrics());
+
         let mut process = process_info(&self.security);
         if let Some(space) = space.filter(|space| space.is_nearly_full()) {
             let free_mib = space.free_bytes >> 20;
@@ -184,6 +185,7 @@ impl HealthSampler {
             );
             process.add_problems([Warning::new(WarningCode::DiskSlow, text)]);
         }
+
         let failures = history.iter().flat_map(|history| history.problems.clone());
         process.add_problems(failures.map(|text| Warning::new(WarningCode::HistoryFailing, text)));
 
@@ -199,6 +201,7 @@ impl HealthSampler {
                 .missing_integrations()
                 .and_then(|missing| missing.len().try_into().ok());
         }
+
         self.node.set_process(process);
         NodeHealth {
             space,

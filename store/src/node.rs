@@ -406,6 +406,7 @@ async fn restart_for_plan(
     end(&ended, reason);
 }
 
+/// Records why the node stops, unless an earlier reason is known.
 fn end(ended: &watch::Sender<Option<StopReason>>, reason: StopReason) {
     ended.send_if_modified(|current| {
         let first = current.is_none();

@@ -16,8 +16,8 @@ use crate::replica::Replica;
 
 /// How long a node may send after a quorum confirms its leadership. A new leader first waits this long.
 const LEADER_LEASE: Duration = Duration::from_secs(2);
-/// Minimum and maximum backoff.
-const BACKOFF: (Duration, Duration) = (Duration::from_millis(500), Duration::from_secs(30));
+const BACKOFF_MIN: Duration = Duration::from_millis(500);
+const BACKOFF_MAX: Duration = Duration::from_secs(30);
 /// Minimum interval between journal events of one kind for a destination.
 const EVENT_INTERVAL: Duration = Duration::from_secs(600);
 
@@ -52,6 +52,7 @@ impl Outbox {
         is_needed: fn(&Machine) -> bool,
         leader_until: watch::Sender<LocalTime>,
     ) {
+        // The previous leader may send until its own lease ends.
         sleep(LEADER_LEASE).await;
         loop {
             let requested_at = clock::now();
@@ -62,6 +63,8 @@ impl Outbox {
                     Ok(Ok(_))
                 )
             {
+                // Count from the request, because the quorum may have confirmed it long before the
+                // response arrived.
                 leader_until.send_replace(requested_at + LEADER_LEASE);
             }
             sleep(LEADER_LEASE / 4).await;
@@ -108,11 +111,8 @@ impl Backoff {
     pub(crate) fn record_failure(&mut self, now: LocalTime) {
         // Concurrent attempts fail together and count as one failure.
         if self.retry_at <= now {
-            self.retry_at = now
-                + BACKOFF
-                    .0
-                    .saturating_mul(1 << self.failures.min(8))
-                    .min(BACKOFF.1);
+            let delay = BACKOFF_MIN.saturating_mul(1 << self.failures.min(8));
+            self.retry_at = now + delay.min(BACKOFF_MAX);
             self.failures = self.failures.saturating_add(1);
         }
     }

@@ -122,11 +122,12 @@ impl Plans {
     fn remove_unused_exports(&self) -> io::Result<()> {
         let plan = self.latest()?;
         let used = plan.as_ref().and_then(export_of);
-        let mut unused = self
-            .exports()
-            .into_iter()
-            .filter(|digest| Some(digest.as_slice()) != used);
-        unused.try_for_each(|digest| fs::remove_file(self.export_file(&digest)))
+        for digest in self.exports() {
+            if Some(digest.as_slice()) != used {
+                fs::remove_file(self.export_file(&digest))?;
+            }
+        }
+        Ok(())
     }
 
     fn read(&self, name: &str) -> io::Result<Option<SavedPlan>> {
@@ -136,6 +137,7 @@ impl Plans {
             Err(_) if !path.exists() => return Ok(None),
             result => result?,
         };
+
         let plan = SavedPlan::decode(bytes.as_slice()).map_err(|_| {
             let remedy = "remove it, start the node and run `leasehold recover`";
             io::Error::other(format!("{} is damaged; {remedy}", path.display()))

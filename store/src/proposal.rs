@@ -20,11 +20,11 @@ pub(crate) struct AdminCommand {
     pub(crate) reply: oneshot::Sender<Result<Outcome, ProposeError>>,
 }
 
-/// The size of the entry being built.
+/// The estimated size of a command, or of the entry being built.
 #[derive(Default)]
 pub(crate) struct EntrySize {
     updates: usize,
-    bytes: usize,
+    pub(crate) bytes: usize,
 }
 
 impl EntrySize {
@@ -34,12 +34,13 @@ impl EntrySize {
         queue: &mut VecDeque<T>,
         command: fn(&T) -> &Command,
     ) -> Option<T> {
-        let (updates, bytes) = size(command(queue.front()?));
-        let updates = self.updates + updates;
-        let bytes = self.bytes + bytes;
+        let added = size(command(queue.front()?));
+        let updates = self.updates + added.updates;
+        let bytes = self.bytes + added.bytes;
         if self.bytes > 0 && (updates > ENTRY_UPDATES || bytes > ENTRY_BYTES) {
             return None;
         }
+
         *self = Self { updates, bytes };
         queue.pop_front()
     }
@@ -52,15 +53,18 @@ pub(crate) fn can_wait<'c>(machine: &Machine, commands: impl Iterator<Item = &'c
             .pool(pool)
             .is_some_and(|pool| pool.commit_wait_ms > 0)
     };
+
     let mut updates = 0;
     for command in commands {
         let Command::Session(batch) = command else {
             return false;
         };
+
         updates += 1 + batch.updates.len() + batch.fixed.len();
         if updates > ENTRY_UPDATES / 2 || batch.handover.is_some() || !batch.requests.is_empty() {
             return false;
         }
+
         for update in batch.updates.iter().chain(&batch.fixed) {
             if update.kind == UpdateKind::Adopt || has_commit_wait(update.pool) {
                 return false;
@@ -70,48 +74,62 @@ pub(crate) fn can_wait<'c>(machine: &Machine, commands: impl Iterator<Item = &'c
     true
 }
 
-/// Estimates a command's number of updates and size in bytes.
-pub(crate) fn size(command: &Command) -> (usize, usize) {
-    if let Command::PutHosts { hosts, .. } = command {
-        return (
-            hosts.len(),
-            hosts.iter().map(prost::Message::encoded_len).sum(),
-        );
+/// Estimates what a command adds to an entry.
+pub(crate) fn size(command: &Command) -> EntrySize {
+    match command {
+        Command::PutHosts { hosts, .. } => EntrySize {
+            updates: hosts.len(),
+            bytes: hosts.iter().map(prost::Message::encoded_len).sum(),
+        },
+        Command::ChangeAnswers(change) => EntrySize {
+            updates: change.put.len() + change.remove.len(),
+            bytes: prost::Message::encoded_len(change),
+        },
+        Command::ReplaceHosts(change) => EntrySize {
+            updates: change.put.len() + change.remove.len(),
+            bytes: command.encoded_len(),
+        },
+        Command::ImportLeases(import) => EntrySize {
+            updates: import.leases.len(),
+            bytes: prost::Message::encoded_len(import),
+        },
+        Command::RemoveHosts(names) => EntrySize {
+            updates: names.len(),
+            bytes: command.encoded_len(),
+        },
+        _ => size_of_other(command),
     }
-    if let Command::ChangeAnswers(change) = command {
-        return (
-            change.put.len() + change.remove.len(),
-            prost::Message::encoded_len(change),
-        );
-    }
-    if let Command::ReplaceHosts(change) = command {
-        return (
-            change.put.len() + change.remove.len(),
-            command.encoded_len(),
-        );
-    }
-    if let Command::ImportLeases(import) = command {
-        return (import.leases.len(), prost::Message::encoded_len(import));
-    }
-    if let Command::RemoveHosts(names) = command {
-        return (names.len(), command.encoded_len());
-    }
+}
+
+/// Estimates a session's batch, or a command that counts as a single update.
+fn size_of_other(command: &Command) -> EntrySize {
     let Some(batch) = command.session_batch() else {
-        return (1, UPDATE_BYTES + command.encoded_len());
+        return EntrySize {
+            updates: 1,
+            bytes: UPDATE_BYTES + command.encoded_len(),
+        };
     };
+
     if let Some(part) = &batch.handover {
         let items = part.leases.len()
             + part.hosts.len()
             + part.reservations.len()
             + part.registrations.len();
-        return (1 + batch.updates.len() + items, command.encoded_len());
+        return EntrySize {
+            updates: 1 + batch.updates.len() + items,
+            bytes: command.encoded_len(),
+        };
     }
-    let all = batch.updates.iter().chain(&batch.fixed);
-    let all = all
+
+    let leases = batch.updates.iter().chain(&batch.fixed);
+    let extras = leases
         .map(|update| &update.extra)
         .chain(batch.registrations.iter().map(|update| &update.extra));
-    let updates = all.clone().count();
-    let extras: usize = all.flatten().map(LeaseExtra::size).sum();
+    let updates = extras.clone().count();
+    let extra_bytes: usize = extras.flatten().map(LeaseExtra::size).sum();
     let items = 1 + updates + batch.requests.len() + batch.returned.len();
-    (1 + updates, extras + items * UPDATE_BYTES)
+    EntrySize {
+        updates: 1 + updates,
+        bytes: extra_bytes + items * UPDATE_BYTES,
+    }
 }

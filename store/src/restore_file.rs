@@ -82,6 +82,7 @@ impl RestoreFrom {
             .append(true)
             .create(true)
             .open(&path);
+
         opened.and_then(action).map_err(|error| {
             let source = io::Error::other(format!(
                 "{error}; move the export to a directory that this node can write to, or start the node \

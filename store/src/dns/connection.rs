@@ -79,18 +79,17 @@ impl Connection {
         servers: &[String],
     ) -> Result<Verdict, Problem> {
         let first = self.server.clone();
+        let others = servers.iter().filter(|server| **server != first);
+        let in_order: Vec<&String> = std::iter::once(&first).chain(others).collect();
+
         let mut reasons = Vec::new();
         let mut is_refused = false;
-        for server in [
-            vec![&first],
-            servers.iter().filter(|server| **server != first).collect(),
-        ]
-        .concat()
-        {
+        for server in in_order {
             if self.server != *server {
                 self.server.clone_from(server);
                 self.stream = None;
             }
+
             match execute(job, self).await {
                 Ok(Verdict::Refused(why)) => {
                     is_refused = true;
@@ -178,6 +177,8 @@ impl Connection {
                     .map_err(|error| self.problem(error))?,
             };
 
+            // Leadership may have expired while connecting. An update sent after that could undo
+            // one from the next leader.
             if clock::now() >= *self.leader_until.borrow() {
                 return Err(Problem::NotLeading);
             }
@@ -197,6 +198,7 @@ impl Connection {
 impl Server for Connection {
     type Problem = Problem;
 
+    /// A response that cannot be parsed counts as having no records. The response code is not checked.
     async fn lookup(&mut self, name: &Name, kind: RecordType) -> Result<Vec<RData>, Problem> {
         let response = Message::from_vec(&self.query(name, kind).await?);
         let answers = response.into_iter().flat_map(|response| response.answers);

@@ -40,6 +40,7 @@ impl Keys {
             line,
             why,
         };
+
         let mut bytes = Vec::new();
         let read = std::fs::File::open(file)
             .and_then(|opened| opened.take(FILE_LEN_MAX + 1).read_to_end(&mut bytes));
@@ -55,6 +56,7 @@ impl Keys {
             }
             Ok(_) => {}
         }
+
         let text =
             String::from_utf8_lossy(&leasehold_proto_grpc::tls::pem_text(bytes)).into_owned();
         Self::parse(&text).map_err(|(line, why)| error(Some(line), why.to_owned()))
@@ -89,6 +91,7 @@ impl Keys {
                     ] => (normalize(name), algorithm, secret),
                     _ => return Err((line, FORMAT_HINT)),
                 };
+
             let algorithm = match normalize(algorithm).as_str() {
                 "hmac-sha256" => TsigAlgorithm::HmacSha256,
                 "hmac-sha384" => TsigAlgorithm::HmacSha384,
@@ -101,28 +104,25 @@ impl Keys {
                     ));
                 }
             };
+
             let secret = data_encoding::BASE64
                 .decode(secret.split_whitespace().collect::<String>().as_bytes())
                 .ok()
-                .filter(|secret| !secret.is_empty());
-            let secret = secret.ok_or((line, "the secret is not Base64"))?;
+                .filter(|secret| !secret.is_empty())
+                .ok_or((line, "the secret is not Base64"))?;
             let signer = Name::from_ascii(format!("{name}."))
                 .ok()
-                .and_then(|name| TSigner::new(secret, algorithm, name, FUDGE_SECS).ok());
-            if keys
-                .0
-                .insert(
-                    name,
-                    signer.ok_or((
-                        line,
-                        "the key name must be a domain name in straight quotes",
-                    ))?,
-                )
-                .is_some()
-            {
+                .and_then(|name| TSigner::new(secret, algorithm, name, FUDGE_SECS).ok())
+                .ok_or((
+                    line,
+                    "the key name must be a domain name in straight quotes",
+                ))?;
+
+            if keys.0.insert(name, signer).is_some() {
                 return Err((line, "an earlier key has the same name"));
             }
         }
+
         if keys.0.is_empty() {
             Err((1, FORMAT_HINT))
         } else {
@@ -159,11 +159,13 @@ fn tokenize(text: &str) -> Vec<(usize, &str)> {
                 true,
             ),
         };
+
         let (consumed, after) = rest.split_at(len);
         if is_token {
             tokens.push((line, consumed.trim_matches('"')));
         }
-        (rest, line) = (after, line + consumed.matches('\n').count());
+        line += consumed.matches('\n').count();
+        rest = after;
     }
     tokens
 }
@@ -186,10 +188,12 @@ impl KeyFile {
         if key.is_empty() {
             return Ok(None);
         }
+
         let file = self
             .path
             .as_ref()
             .ok_or("`[dns] keys` is not set on the leader: set it on all store nodes")?;
+
         let now = clock::now();
         if self
             .keys
@@ -198,6 +202,7 @@ impl KeyFile {
         {
             self.keys = None;
         }
+
         let (_, keys) = self
             .keys
             .get_or_insert_with(|| (now, Keys::read(file).map_err(|error| error.to_string())));

@@ -45,7 +45,12 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// Maximum number of updates in flight across all zones.
 const IN_FLIGHT_MAX: usize = 64;
 
-type JobResult = (NameJob, Connection, Result<Verdict, Problem>);
+/// A job that has ended, with the connection that it used.
+struct JobResult {
+    job: NameJob,
+    connection: Connection,
+    outcome: Result<Verdict, Problem>,
+}
 
 /// The updater's state for one leadership term.
 struct Term<'u> {
@@ -62,15 +67,16 @@ struct Term<'u> {
     results: Vec<(NameJob, Verdict)>,
 }
 
+/// Whether there is a configured zone, or one that still has pending updates.
+fn has_zones(machine: &Machine) -> bool {
+    machine.pending_zones().next().is_some()
+        || machine
+            .network()
+            .is_some_and(|network| !network.to_wire().zones.is_empty())
+}
+
 /// Runs for as long as the node does.
 pub(crate) async fn run(outbox: Outbox, keys_file: Option<PathBuf>) {
-    let has_zones = |machine: &Machine| {
-        machine.pending_zones().next().is_some()
-            || machine
-                .network()
-                .is_some_and(|network| !network.to_wire().zones.is_empty())
-    };
-
     let outbox = &outbox;
     let state = Arc::clone(&outbox.node.replica().lock().dns);
     let keys = || KeyFile::new(keys_file.clone());
@@ -100,31 +106,28 @@ pub(crate) async fn run(outbox: Outbox, keys_file: Option<PathBuf>) {
 /// Returns once the results are committed or possibly lost. Updates whose results are lost stay pending and are
 /// resent.
 async fn commit(outbox: &Outbox, results: Vec<(NameJob, Verdict)>) -> Vec<NameJob> {
-    let result = |(job, verdict): &(NameJob, Verdict)| {
-        let (state, problem) = match verdict {
-            Verdict::Done => (UpdateState::Done, String::new()),
-            Verdict::Taken => (UpdateState::Taken, String::new()),
-            Verdict::Refused(why) => (UpdateState::Refused, why.clone()),
-        };
-        let v1::NameRow {
-            address,
-            version,
-            removing,
-            ..
-        } = job.row.clone();
-        v1::NameResult {
-            address,
-            version,
-            removing,
-            reverse: job.is_reverse,
-            state: state.into(),
-            problem,
-        }
-    };
-
-    let command = Command::NameResults(results.iter().map(result).collect());
+    let names = results
+        .iter()
+        .map(|(job, verdict)| name_result(job, verdict));
+    let command = Command::NameResults(names.collect());
     outbox.commit(command).await;
     results.into_iter().map(|(job, _)| job).collect()
+}
+
+fn name_result(job: &NameJob, verdict: &Verdict) -> v1::NameResult {
+    let (state, problem) = match verdict {
+        Verdict::Done => (UpdateState::Done, String::new()),
+        Verdict::Taken => (UpdateState::Taken, String::new()),
+        Verdict::Refused(why) => (UpdateState::Refused, why.clone()),
+    };
+    v1::NameResult {
+        address: job.row.address.clone(),
+        version: job.row.version,
+        removing: job.row.removing,
+        reverse: job.is_reverse,
+        state: state.into(),
+        problem,
+    }
 }
 
 impl Term<'_> {
@@ -132,11 +135,13 @@ impl Term<'_> {
         let mut committing = std::pin::pin!(Fuse::terminated());
         let mut poll = interval(POLL_INTERVAL);
         poll.set_missed_tick_behavior(MissedTickBehavior::Delay);
+
         loop {
             self.start_jobs();
             if committing.is_terminated() && !self.results.is_empty() {
                 committing.set(commit(self.outbox, std::mem::take(&mut self.results)).fuse());
             }
+
             tokio::select! {
                 Some(finished) = self.in_flight.next() => self.finish(finished),
                 jobs = &mut committing => {
@@ -200,14 +205,11 @@ impl Term<'_> {
                     self.busy_addresses.insert(address);
                     self.busy_names.insert(job.row.fqdn.clone());
                     zone.in_flight += 1;
-                    jobs.push((
-                        name.to_owned(),
-                        machine
-                            .network()
-                            .and_then(|network| network.zone_named(name))
-                            .cloned(),
-                        job,
-                    ));
+                    let configured = machine
+                        .network()
+                        .and_then(|network| network.zone_named(name))
+                        .cloned();
+                    jobs.push((name.to_owned(), configured, job));
                 }
             }
         }
@@ -248,11 +250,20 @@ impl Term<'_> {
                     connection.run(&job, &configured.servers).await
                 }
             };
-            (job, connection, outcome)
+            JobResult {
+                job,
+                connection,
+                outcome,
+            }
         }));
     }
 
-    fn finish(&mut self, (job, connection, outcome): JobResult) {
+    fn finish(&mut self, result: JobResult) {
+        let JobResult {
+            job,
+            connection,
+            outcome,
+        } = result;
         let now = clock::now();
         let replica = self.outbox.node.replica();
         let zone = self.zones.entry(connection.zone.clone()).or_default();

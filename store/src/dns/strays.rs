@@ -23,8 +23,9 @@ use crate::clock;
 use crate::outbox::Outbox;
 use crate::replica::SharedReplica;
 
-/// Minimum and maximum pause between searches.
-const PAUSE: (Duration, Duration) = (Duration::from_secs(5), Duration::from_secs(3600));
+/// The pause between searches triples each time, within these limits.
+const PAUSE_MIN: Duration = Duration::from_secs(5);
+const PAUSE_MAX: Duration = Duration::from_secs(3600);
 /// Maximum number of records examined per zone and search.
 const CANDIDATES_MAX: usize = 1 << 18;
 
@@ -47,7 +48,7 @@ impl Search<'_> {
     pub(super) async fn run(mut self) {
         let mut last_stage = None;
         let mut due = LocalTime::ZERO;
-        let mut pause = PAUSE.0;
+        let mut pause = PAUSE_MIN;
         let mut reported = BTreeSet::new();
         while self.leader_until.changed().await.is_ok() {
             let (network, held_until, is_waiting) = {
@@ -65,9 +66,10 @@ impl Search<'_> {
                 )
             };
 
+            // Search again at once if the network or the wait after the restore has changed.
             let stage = (network.version, held_until, is_waiting);
             if last_stage.replace(stage) != Some(stage) {
-                pause = PAUSE.0;
+                pause = PAUSE_MIN;
             } else if clock::now() < due {
                 continue;
             }
@@ -101,7 +103,7 @@ impl Search<'_> {
             } else {
                 clock::now() + pause
             };
-            pause = PAUSE.1.min(pause * 3);
+            pause = PAUSE_MAX.min(pause * 3);
         }
     }
 
@@ -220,13 +222,8 @@ impl Search<'_> {
 
         let mut outcome = Ok(());
         for mut connection in connections {
-            match remove_pointer(
-                &Ipv6Addr::from(address).into(),
-                name.clone(),
-                &mut connection,
-            )
-            .await
-            {
+            let reverse = Name::from(Ipv6Addr::from(address));
+            match remove_pointer(&reverse, name.clone(), &mut connection).await {
                 Ok(Verdict::Done) => {
                     accepting.insert(zone.name.clone(), connection);
                     return Ok(());

@@ -134,28 +134,37 @@ pub(super) async fn execute<S: Server>(
         (false, true) if is_denied => Ok(Verdict::Done),
         (false, false) => add_addresses(job, &name, owner, server).await,
         (false, true) => remove_address(job, &name, owner, server).await,
-        (true, false) => {
-            let pointer = RData::PTR(PTR(name));
-            let changes = vec![
-                bare(&reverse, DNSClass::ANY, RecordType::PTR),
-                Record::from_rdata(reverse.clone(), job.row.ttl_secs, pointer.clone()),
-            ];
-            let update = |prerequisites| Update {
-                prerequisites,
-                changes: changes.clone(),
-            };
-            let attempts = if job.is_unconfirmed {
-                vec![
-                    update(vec![exact(&reverse, DNSClass::IN, pointer)]),
-                    update(vec![bare(&reverse, DNSClass::NONE, RecordType::PTR)]),
-                ]
-            } else {
-                vec![update(Vec::new())]
-            };
-            try_in_order(attempts, server).await
-        }
+        (true, false) => add_pointer(job, &reverse, name, server).await,
         (true, true) => remove_pointer(&reverse, name, server).await,
     }
+}
+
+/// Points the reverse name at `name`. An unconfirmed job never replaces a PTR record that points elsewhere.
+async fn add_pointer<S: Server>(
+    job: &NameJob,
+    reverse: &Name,
+    name: Name,
+    server: &mut S,
+) -> Result<Verdict, S::Problem> {
+    let pointer = RData::PTR(PTR(name));
+    let changes = vec![
+        bare(reverse, DNSClass::ANY, RecordType::PTR),
+        Record::from_rdata(reverse.clone(), job.row.ttl_secs, pointer.clone()),
+    ];
+    let update = |prerequisites| Update {
+        prerequisites,
+        changes: changes.clone(),
+    };
+
+    let attempts = if job.is_unconfirmed {
+        vec![
+            update(vec![exact(reverse, DNSClass::IN, pointer)]),
+            update(vec![bare(reverse, DNSClass::NONE, RecordType::PTR)]),
+        ]
+    } else {
+        vec![update(Vec::new())]
+    };
+    try_in_order(attempts, server).await
 }
 
 /// Removes a PTR record if it points to `name`.
@@ -166,14 +175,11 @@ pub(super) async fn remove_pointer<S: Server>(
 ) -> Result<Verdict, S::Problem> {
     let prerequisites = vec![exact(reverse, DNSClass::IN, RData::PTR(PTR(name)))];
     let changes = vec![bare(reverse, DNSClass::ANY, RecordType::PTR)];
-    Ok(removed(
-        server
-            .send(Update {
-                prerequisites,
-                changes,
-            })
-            .await?,
-    ))
+    let update = Update {
+        prerequisites,
+        changes,
+    };
+    Ok(removed(server.send(update).await?))
 }
 
 /// Whether the job may take a name from another DHCP client.
@@ -211,6 +217,8 @@ async fn add_addresses<S: Server>(
     let if_unused = update(vec![none(RecordType::ANY)], &new_owner);
     let is_ours = exact(name, DNSClass::IN, owner);
 
+    // An unconfirmed job replaces no address. It succeeds only if its addresses are already there,
+    // the name is unused, or the name is this client's and has no address.
     if job.is_unconfirmed {
         let present = addresses()
             .map(|address| exact(name, DNSClass::IN, address))
@@ -254,6 +262,8 @@ async fn add_addresses<S: Server>(
         return Ok(verdict);
     }
 
+    // The name may have been added by ISC dhcpd, which marks its owner with a TXT record instead of
+    // a DHCID.
     let mut unchanged = vec![none(DHCID)];
     let mut is_available = false;
     for data in server.lookup(name, RecordType::TXT).await? {
@@ -366,14 +376,11 @@ async fn remove_records<S: Server>(
     prerequisites
         .extend([RecordType::A, RecordType::AAAA].map(|kind| bare(name, DNSClass::NONE, kind)));
     let changes = vec![bare(name, DNSClass::ANY, rest)];
-    Ok(removed(
-        server
-            .send(Update {
-                prerequisites,
-                changes,
-            })
-            .await?,
-    ))
+    let update = Update {
+        prerequisites,
+        changes,
+    };
+    Ok(removed(server.send(update).await?))
 }
 
 /// If a prerequisite of a removal fails, there is nothing of this lease to remove.

@@ -23,7 +23,8 @@ pub(super) struct Zone {
     pub(super) in_flight: usize,
     backoff: Backoff,
     /// The server to try first, and until when.
-    preferred: (String, LocalTime),
+    preferred: String,
+    preferred_until: LocalTime,
     /// The refused update that was retried last. The next round continues after it.
     cursor: Option<(u64, u128)>,
     refusals_left: u32,
@@ -47,12 +48,14 @@ impl Zone {
         servers: &'s [String],
         now: LocalTime,
     ) -> Option<&'s String> {
-        if self.preferred.1 <= now {
-            self.preferred = (String::new(), now + FALLBACK_TIME);
+        if self.preferred_until <= now {
+            self.preferred = String::new();
+            self.preferred_until = now + FALLBACK_TIME;
         }
+
         servers
             .iter()
-            .find(|server| **server == self.preferred.0)
+            .find(|server| **server == self.preferred)
             .or(servers.first())
     }
 
@@ -63,12 +66,15 @@ impl Zone {
         now: LocalTime,
     ) -> Option<u128> {
         if self.next_round <= now {
-            (self.refusals_left, self.next_round) = (REFUSALS_PER_ROUND, now + ROUND_INTERVAL);
+            self.refusals_left = REFUSALS_PER_ROUND;
+            self.next_round = now + ROUND_INTERVAL;
+            // Start from the beginning once the last refused update has been retried.
             self.cursor = self.cursor.filter(|cursor| Some(cursor) < refused.last());
         }
         if self.refusals_left == 0 {
             return None;
         }
+
         let after = self.cursor.map_or(Bound::Unbounded, Bound::Excluded);
         let next = *refused.range((after, Bound::Unbounded)).next()?;
         self.cursor = Some(next);
@@ -80,7 +86,7 @@ impl Zone {
         if is_refused {
             self.refusals_left = self.refusals_left.saturating_sub(1);
         } else {
-            server.clone_into(&mut self.preferred.0);
+            server.clone_into(&mut self.preferred);
         }
     }
 

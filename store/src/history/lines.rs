@@ -59,6 +59,7 @@ impl LineWriter {
                     self.encode_line(change, &mut text)?;
                     text.push(b'\n');
                 }
+
                 let mut file = OpenOptions::new()
                     .append(true)
                     .create(true)
@@ -76,6 +77,7 @@ impl LineWriter {
                 let socket = UnixDatagram::unbound()?;
                 socket.connect(path)?;
                 socket.set_write_timeout(Some(SYSLOG_TIMEOUT))?;
+
                 for change in remaining {
                     let mut text = SYSLOG_HEAD.to_vec();
                     self.encode_line(change, &mut text)?;
@@ -105,6 +107,7 @@ fn read_key(path: &Path) -> Result<Hmac<Sha256>, HistoryError> {
     let text = leasehold_proto_grpc::tls::pem_text(
         std::fs::read(path).map_err(|error| unusable(error.to_string()))?,
     );
+
     let secret = text.trim_ascii();
     if secret.len() < KEY_LEN_MIN {
         return Err(unusable(format!(

@@ -25,6 +25,7 @@ pub(crate) fn add(spans: &mut Vec<TimeSpan>, mut new: TimeSpan) {
         }
         !touches
     });
+
     spans.insert(
         spans.partition_point(|old| old.from_unix_ms < new.from_unix_ms),
         new,
@@ -39,6 +40,7 @@ pub(crate) fn without(whole: TimeSpan, spans: &[TimeSpan]) -> Vec<TimeSpan> {
         gaps.push(span(from, covered.from_unix_ms.min(whole.until_unix_ms)));
         from = from.max(covered.until_unix_ms);
     }
+
     gaps.push(span(from, whole.until_unix_ms));
     gaps.retain(|part| part.from_unix_ms < part.until_unix_ms);
     gaps
@@ -52,7 +54,9 @@ pub(crate) fn take_completed(rest: &mut TimeSpan, changes: &[Change], is_last: b
         _ => rest.until_unix_ms,
     };
     let reached = reached.max(rest.from_unix_ms);
-    span(std::mem::replace(&mut rest.from_unix_ms, reached), reached)
+    let completed = span(rest.from_unix_ms, reached);
+    rest.from_unix_ms = reached;
+    completed
 }
 
 #[cfg(test)]

@@ -20,7 +20,7 @@ use tokio::time::{sleep, timeout};
 use crate::clock;
 use crate::replica::SharedReplica;
 
-/// Together, 20,000 sessions a second.
+/// With [`POLL_INTERVAL`], this scans 20,000 sessions a second.
 const SCAN_MAX: usize = 1000;
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 const ROUND_PAUSE: Duration = Duration::from_millis(500);

@@ -58,6 +58,7 @@ impl Schedule {
         let id = together
             .filter(|id| newest.is_none_or(|(_, newest)| newest < id))
             .unwrap_or(number);
+
         let new = || Entry {
             events: Vec::new(),
             backoff: Backoff::default(),
@@ -70,6 +71,7 @@ impl Schedule {
             .events
             .push((number, prefix));
         self.by_prefix.insert((prefix, id));
+
         if self.oldest_of(prefix) != Some(id) {
             self.untried.remove(&id);
         } else if id == number {
@@ -112,6 +114,7 @@ impl Schedule {
         } else {
             self.untried.pop_first()?
         };
+
         self.entries.get_mut(&number)?.is_taken = true;
         Some(number)
     }
@@ -124,6 +127,7 @@ impl Schedule {
         let Some(entry) = self.entries.get_mut(&id) else {
             return;
         };
+
         if entry.backoff.is_failing() {
             self.retries_resume_at = now + RETRY_PAUSE;
         }
@@ -142,11 +146,15 @@ impl Schedule {
         else {
             return;
         };
+
         self.untried.remove(&id);
         self.retrying.remove(&id);
         self.retries.remove(&(backoff.retry_at, id));
         for (_, prefix) in events {
             self.by_prefix.remove(&(prefix, id));
+
+            // The next delivery for this address becomes eligible once it is the oldest for all of
+            // its addresses.
             if let Some(next) = self.oldest_of(prefix)
                 && next > id
                 && self

@@ -11,8 +11,7 @@ use leasehold_proto::lease::LeaseState;
 use leasehold_proto::time::{ClusterTime, LocalTime};
 use leasehold_proto::v1::{self, HookEventType};
 use leasehold_store_core::machine::{
-    Change, ChangedRecord, Command, FORMAT_HOOKS, FORMAT_LOOKUPS, HookEvent, HookTable,
-    hook_event_type,
+    Change, ChangedRecord, Command, HookEvent, HookTable, hook_event_type,
 };
 use leasehold_store_hooks::{
     Accounting, Event, EventType, Failure, FailureKind, HookConfig, Receiver, Target,
@@ -24,6 +23,7 @@ use super::accounting::{InterimUpdates, client_of, is_superseded};
 use super::schedule::Schedule;
 use crate::clock;
 use crate::history::{self, Clocks};
+use crate::log_format;
 use crate::outbox::{Backoff, EventLimit, Outbox};
 use crate::replica::Replica;
 use crate::replica::node_file::{OwnHook, in_format};
@@ -38,6 +38,7 @@ const BATCH_MAX: usize = 1024;
 const GROUP_MAX: usize = 128;
 /// The age at which an event that keeps failing is dropped, so that its address's later events can follow.
 const RETRY_FOR: Duration = Duration::from_secs(24 * 3600);
+/// How long after a delivery the receiver counts as up, even if it ignores other events.
 const UP_FOR: Duration = Duration::from_secs(60);
 
 fn wire_type(kind: EventType) -> HookEventType {
@@ -299,19 +300,10 @@ async fn register(outbox: &Outbox, wanted: &v1::HookSettings) -> Worker {
             (machine.format(), settings)
         };
 
-        if format >= format_needed(&settings) {
+        if log_format::can_store_hook(format, &settings) {
             outbox.commit(Command::PutHook(settings)).await;
         }
         sleep(POLL_INTERVAL).await;
-    }
-}
-
-/// The oldest format that can store these settings.
-fn format_needed(settings: &v1::HookSettings) -> u32 {
-    if settings.accounting {
-        FORMAT_LOOKUPS
-    } else {
-        FORMAT_HOOKS
     }
 }
 
@@ -443,12 +435,15 @@ impl Worker {
             return self.results.delivered.extend(self.numbers(job));
         }
 
+        // An old event is dropped only if it has failed before while the receiver seems to work. Otherwise a long
+        // outage of the receiver would drop events that it could still accept.
         let is_busy = matches!(kind, FailureKind::Busy(_));
         let is_hopeless = !is_busy
             && !self.backoff.is_failing()
             && (kind != FailureKind::Unanswered || now < self.up_until)
             && self.schedule.has_failed(job.id)
             && job.queued_at + RETRY_FOR <= replica.machine.time();
+
         match kind {
             FailureKind::Busy(delay) => {
                 self.paused_until = self.paused_until.max(now + delay);
@@ -491,15 +486,12 @@ impl Worker {
             .hooks()
             .named(&self.name)
             .map_or(0, |(_, hook)| hook.dropped);
-        if dropped > self.drops_reported
-            && self.report(
-                replica,
-                "events dropped",
-                &format!("{dropped} in total"),
-                true,
-                now,
-            )
-        {
+        if dropped <= self.drops_reported {
+            return;
+        }
+
+        let total = format!("{dropped} in total");
+        if self.report(replica, "events dropped", &total, true, now) {
             self.drops_reported = dropped;
         }
     }

@@ -33,15 +33,17 @@ pub(crate) fn open(config: Option<&LookupsConfig>) -> Result<Vec<Opened>, OpenEr
     let Some(LookupsConfig { lookups, read_host }) = config else {
         return Ok(Vec::new());
     };
-    let open = |config: &LookupConfig| {
-        Ok(Opened {
+
+    let mut opened = Vec::new();
+    for config in lookups {
+        opened.push(Opened {
             config: config.clone(),
             system: Lookup::open(config)?,
             read_host: *read_host,
             queue: SharedQueue::default(),
-        })
-    };
-    lookups.iter().map(open).collect()
+        });
+    }
+    Ok(opened)
 }
 
 impl Opened {

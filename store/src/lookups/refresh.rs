@@ -40,10 +40,12 @@ impl Schedule {
             .take(SCAN_MAX)
             .cloned()
             .collect();
+
         match due.last() {
             Some(last) => self.after = last.name.to_string(),
             None if self.round != round => {
-                (self.round, self.after) = (round, NAME_PREFIX.to_owned())
+                self.round = round;
+                self.after = NAME_PREFIX.to_owned();
             }
             None => {}
         }
@@ -51,6 +53,7 @@ impl Schedule {
     }
 }
 
+/// The name that the schedule reaches at this time: the elapsed part of the round, as a 64-bit fraction.
 fn name_at(unix_ms: u64, interval_ms: u64) -> String {
     format!(
         "{NAME_PREFIX}{:016x}",

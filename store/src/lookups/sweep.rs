@@ -13,7 +13,7 @@ use crate::replica::{Replica, SharedReplica};
 
 const ROUND_INTERVAL: Duration = Duration::from_secs(30);
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// Together, 10,000 answers a second.
+/// With [`BATCH_PAUSE`], this checks 10,000 answers a second.
 const BATCH_MAX: usize = 250;
 const BATCH_PAUSE: Duration = Duration::from_millis(25);
 

@@ -113,6 +113,8 @@ impl Replicated for Replica {
         if self.manager.is_leading() || self.machine.cluster().is_none() {
             return None;
         }
+
+        // A reader that holds the guard would otherwise report that there are no records.
         if self.records.as_ref().is_none_or(|guard| guard.is_shared()) {
             return None;
         }

@@ -3,7 +3,9 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use leasehold_proto::v1::AuditRecord;
-use leasehold_store_core::machine::{Command, FORMAT_SECOND};
+use leasehold_store_core::machine::Command;
+
+use crate::log_format;
 
 /// Maximum number of records waiting to be proposed. They accumulate only during an upgrade.
 const PENDING_MAX: usize = 10_000;
@@ -11,11 +13,18 @@ const PENDING_MAX: usize = 10_000;
 /// At most one denied call per caller is recorded in this interval, so that a viewer cannot flood the audit log.
 const DENIED_INTERVAL_MS: u64 = 60_000;
 
+/// A call that has not finished.
+pub(crate) struct UnfinishedCall {
+    pub(crate) record: AuditRecord,
+    /// Whether the record has been proposed since this node became leader.
+    pub(crate) is_proposed: bool,
+}
+
 /// The records that the leader has yet to propose.
 #[derive(Default)]
 pub(crate) struct AuditQueue {
-    /// Unfinished calls by ID, and whether each has been proposed since this node became leader.
-    pub(crate) in_flight: BTreeMap<u64, (AuditRecord, bool)>,
+    /// Unfinished calls by ID.
+    pub(crate) in_flight: BTreeMap<u64, UnfinishedCall>,
     ended: VecDeque<AuditRecord>,
     /// The last call that its caller must retry. Retries share its record until the given wall-clock time.
     pub(crate) repeated: Option<(AuditRecord, u64)>,
@@ -24,6 +33,14 @@ pub(crate) struct AuditQueue {
 }
 
 impl AuditQueue {
+    pub(crate) fn push_started(&mut self, record: &AuditRecord) {
+        let call = UnfinishedCall {
+            record: record.clone(),
+            is_proposed: false,
+        };
+        self.in_flight.insert(record.id, call);
+    }
+
     pub(crate) fn push_ended(&mut self, record: &AuditRecord) {
         if self.ended.len() == PENDING_MAX {
             self.ended.pop_front();
@@ -34,14 +51,15 @@ impl AuditQueue {
     /// Drains the pending records into a command. They stay queued while the log uses an older format without audit
     /// support.
     pub(crate) fn take(&mut self, format: u32) -> Option<Command> {
-        if format < FORMAT_SECOND {
+        if !log_format::has_audit_records(format) {
             return None;
         }
+
         let mut records: Vec<_> = self.ended.drain(..).collect();
-        for (record, is_proposed) in self.in_flight.values_mut() {
-            if !*is_proposed {
-                *is_proposed = true;
-                records.push(record.clone());
+        for call in self.in_flight.values_mut() {
+            if !call.is_proposed {
+                call.is_proposed = true;
+                records.push(call.record.clone());
             }
         }
         (!records.is_empty()).then_some(Command::RecordCalls(records))
@@ -50,15 +68,21 @@ impl AuditQueue {
     /// Marks in-flight calls as not proposed. Earlier proposals may be lost while these calls' commands are still
     /// queued.
     pub(crate) fn reset_proposed(&mut self) {
-        for (_, is_proposed) in self.in_flight.values_mut() {
-            *is_proposed = false;
+        for call in self.in_flight.values_mut() {
+            call.is_proposed = false;
         }
     }
 
+    /// Whether a denied call should be recorded. If so, the caller's next ones are not, for a while.
     pub(crate) fn admit_denied(&mut self, record: &AuditRecord) -> bool {
         self.denied
             .retain(|_, at| record.unix_ms.abs_diff(*at) < DENIED_INTERVAL_MS);
+
         let caller = (record.role.clone(), record.name.clone());
-        !self.denied.contains_key(&caller) && self.denied.insert(caller, record.unix_ms).is_none()
+        if self.denied.contains_key(&caller) {
+            return false;
+        }
+        self.denied.insert(caller, record.unix_ms);
+        true
     }
 }

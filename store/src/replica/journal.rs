@@ -5,11 +5,11 @@
 
 use leasehold_proto::event::event_label;
 use leasehold_proto::v1;
-use leasehold_store_core::machine::{Command, DataLoss, EVENTS_MAX, FORMAT_SECOND};
+use leasehold_store_core::machine::{Command, DataLoss, EVENTS_MAX};
 use leasehold_store_core::manager::JournalEvent;
 
 use super::Replica;
-use crate::clock;
+use crate::{clock, log_format};
 
 impl Replica {
     /// Records an operator action or other event.
@@ -105,17 +105,20 @@ impl Replica {
 
     /// Drains the pending events into a command. They stay queued while the log uses an older format without events.
     pub(crate) fn events_to_propose(&mut self, format: u32) -> Option<Command> {
-        let is_due = format >= FORMAT_SECOND && !self.pending_events.is_empty();
-        is_due.then(|| {
-            self.last_event_proposed = self.last_event_proposed.max(self.machine.last_event())
-                + self.pending_events.len() as u64;
-            Command::RecordEvents(self.pending_events.drain(..).collect())
-        })
+        if !log_format::has_events(format) || self.pending_events.is_empty() {
+            return None;
+        }
+
+        let last = self.last_event_proposed.max(self.machine.last_event());
+        self.last_event_proposed = last + self.pending_events.len() as u64;
+        Some(Command::RecordEvents(
+            self.pending_events.drain(..).collect(),
+        ))
     }
 
     /// Whether recorded events are about to reach the journal.
     pub(crate) fn has_events_in_flight(&self) -> bool {
-        self.machine.format() >= FORMAT_SECOND
+        log_format::has_events(self.machine.format())
             && (!self.pending_events.is_empty()
                 || self.machine.last_event() < self.last_event_proposed)
     }
@@ -123,8 +126,8 @@ impl Replica {
     /// Lists the events numbered above `after`, oldest first. During an upgrade, this includes pending events.
     pub(crate) fn events(&self, after: u64) -> v1::ListEventsAnswer {
         let pending = (self.machine.last_event() + 1..).zip(&self.pending_events);
-        let pending =
-            pending.filter(|(number, _)| self.machine.format() < FORMAT_SECOND && *number > after);
+        let lists_pending = !log_format::has_events(self.machine.format());
+        let pending = pending.filter(|(number, _)| lists_pending && *number > after);
         let events = self
             .machine
             .events_after(after)

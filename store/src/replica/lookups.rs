@@ -109,6 +109,7 @@ impl LookupQueue {
             if self.pending.len() >= PENDING_MAX && of_link >= PENDING_PER_LINK_MIN {
                 return None;
             }
+
             self.by_link
                 .entry(query.link.clone())
                 .or_default()
@@ -120,10 +121,12 @@ impl LookupQueue {
 
     /// Takes the next queued client, which stays pending until [`Self::finish`].
     pub(crate) fn pop(&mut self) -> Option<(HostKey, v1::HostQuery)> {
+        // Continue with the link after the last one served, and wrap around at the end.
         let later = self
             .by_link
             .range::<str, _>((Bound::Excluded(&*self.last_link), Bound::Unbounded));
         self.last_link = later.chain(&self.by_link).next()?.0.clone();
+
         let queue = self.by_link.get_mut(&self.last_link)?;
         let next = queue.pop_front();
         if queue.is_empty() {
@@ -134,11 +137,11 @@ impl LookupQueue {
 
     /// Marks a client as pending without queueing it. Returns false if it already is.
     pub(crate) fn begin(&mut self, key: &HostKey) -> bool {
-        !self.pending.contains_key(key)
-            && self
-                .pending
-                .insert(key.clone(), Waiters::default())
-                .is_none()
+        if self.pending.contains_key(key) {
+            return false;
+        }
+        self.pending.insert(key.clone(), Waiters::default());
+        true
     }
 
     /// Ends a client's pending lookup, and adds the result for each frontend that waits for it.

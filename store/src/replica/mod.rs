@@ -30,7 +30,7 @@ use std::time::Duration;
 use leasehold_proto::time::{ClusterTime, LocalTime};
 use leasehold_proto::types::{FrontendId, Prefix};
 use leasehold_proto::v1;
-use leasehold_store_core::machine::{Command, FORMAT_SECOND, Machine};
+use leasehold_store_core::machine::{Command, Machine};
 use leasehold_store_core::manager::{
     ConnectionId, FullPools, LeaderClock, ManagerOutput, ManagerSettings, RelationshipStates,
     SessionManager, Token,
@@ -42,6 +42,7 @@ use tonic::Status;
 
 use crate::clock;
 use crate::history::{Clocks, History};
+use crate::log_format;
 use crate::search::SearchIndex;
 use audit_queue::AuditQueue;
 use dns::DnsState;
@@ -202,8 +203,10 @@ impl Replica {
         )
     }
 
-    /// Identifies the cluster in the positions that callers resume from. It takes the place of the incarnation, which
-    /// clusters can share, so that existing callers return it. It too increases with each restore.
+    /// Identifies the cluster in the positions that callers resume from.
+    ///
+    /// Two clusters can share an incarnation, so the label adds part of the cluster ID. It is sent in the incarnation's
+    /// field, which existing callers already return. Like the incarnation, it increases with each restore.
     fn label(&self) -> u32 {
         let [.., high, middle, low] = self.machine.cluster_id().0.to_be_bytes();
         self.position().0.min(127) << 24 | u32::from_be_bytes([0, high, middle, low])
@@ -222,7 +225,7 @@ impl Replica {
     fn entry_stamp(&self) -> EntryStamp {
         let (incarnation, index) = self.position();
         // Nodes of older releases would not recognise the label.
-        let label = if self.machine.format() > FORMAT_SECOND {
+        let label = if log_format::has_cluster_labels(self.machine.format()) {
             self.label()
         } else {
             incarnation

@@ -5,11 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use leasehold_proto::v1::{self, Warning, WarningCode};
-use leasehold_store_core::machine::{FORMAT_HOOKS, FORMAT_LOOKUPS, FORMAT_REQUEST_EVENTS};
 use parking_lot::Mutex;
 
 use super::Replica;
 use super::lookups::SharedQueue;
+use crate::log_format;
 
 /// The hooks and lookups in this node's file.
 #[derive(Default)]
@@ -37,7 +37,7 @@ impl NodeFile {
 /// The settings that a cluster with this log format can store.
 pub(crate) fn in_format(settings: &v1::HookSettings, format: u32) -> v1::HookSettings {
     v1::HookSettings {
-        kea: settings.kea && format >= FORMAT_REQUEST_EVENTS,
+        kea: settings.kea && log_format::has_request_events(format),
         ..settings.clone()
     }
 }
@@ -69,6 +69,7 @@ impl Replica {
                 missing.push((WarningCode::HookMisconfigured, format!("hook {name}")));
             }
         }
+
         for name in self.lookups_in_use() {
             if !self.node_file.lookups.contains_key(name) {
                 missing.push((WarningCode::LookupMisconfigured, format!("lookup {name}")));
@@ -94,28 +95,25 @@ impl Replica {
                 text.to_owned(),
             ));
         }
+
         if self.machine.network().is_none() {
             return warnings;
         }
+
         for (code, name) in self.missing() {
             warnings.push(Warning::new(
                 code,
                 format!("{name} is missing from this node's file"),
             ));
         }
+
         let format = self.machine.format();
         for own in &self.node_file.hooks {
             let own = &own.settings;
             let problem = match self.machine.hooks().named(&own.name) {
                 Some((_, hook)) if hook.settings == in_format(own, format) => continue,
                 Some(_) => "has other filters or another queue size than on the leader",
-                None if format
-                    < if own.accounting {
-                        FORMAT_LOOKUPS
-                    } else {
-                        FORMAT_HOOKS
-                    } =>
-                {
+                None if !log_format::can_store_hook(format, own) => {
                     "is inactive until all store nodes are upgraded"
                 }
                 None => "is inactive because it is missing from the leader's file",

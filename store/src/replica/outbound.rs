@@ -77,6 +77,8 @@ impl Outbound {
     pub(crate) fn push(&self, message: FromStore) -> PushResult {
         let records = records(&message);
         let queued = self.state.records.fetch_add(records, Ordering::Relaxed);
+
+        // An empty queue accepts a message of any size, or a large one could never be sent.
         let full = queued > 0 && queued.saturating_add(records) > RECORDS_MAX;
         match self.sender.try_send(message) {
             Err(mpsc::error::TrySendError::Closed(_)) => return PushResult::Lost { slow: false },

@@ -43,8 +43,9 @@ impl Replica {
         let Some(queue) = self.node_file.lookups.get(&link.lookup.as_ref()?.name) else {
             return failed("it is missing from the leader's file");
         };
+
         let keys = AnswerKeys::of_client(link, &query.duid, query.relay_data());
-        let (Some(keys), ..=QUERY_LEN_MAX) = (keys, query.encoded_len()) else {
+        let Some(keys) = keys.filter(|_| query.encoded_len() <= QUERY_LEN_MAX) else {
             return Some(LookupResult::new(LookupOutcome::Refused, ""));
         };
         let key = keys.pending(&query.duid);
@@ -62,6 +63,7 @@ impl Replica {
         } else if let Some(reason) = queue.outage_for(&query) {
             return failed(reason);
         }
+
         let Some(waiters) = queue.push(key, query) else {
             queue.info.skipped += 1;
             return failed("too many clients are waiting");

@@ -20,10 +20,12 @@ impl Replica {
             self.full_pools.count(&self.machine);
             return;
         }
+
         self.check_wall_clock();
         let Some(network) = self.machine.network().cloned() else {
             return;
         };
+
         let statuses = self.partner_statuses();
         let status_of =
             |f: &FrontendId| statuses.get(f).copied().unwrap_or(PartnerStatus::NeverSeen);
@@ -31,6 +33,7 @@ impl Replica {
         let mut events = self
             .states
             .evaluate(at, network.relationships.iter(), status_of);
+
         let serving_partners = |f: &FrontendId, link| {
             let mut partners = self.manager.partners_on(f, link);
             partners.retain(|partner| status_of(partner) == PartnerStatus::Serving);
@@ -42,10 +45,12 @@ impl Replica {
             self.manager.links(),
             serving_partners,
         ));
+
         if self.full_pools.count(&self.machine) {
             let fills: Vec<_> = self.full_pools.fills(&self.machine).collect();
             events.extend(self.full_pools.evaluate(at, fills.into_iter()));
         }
+
         for event in events {
             self.push_event(event);
         }
@@ -72,6 +77,7 @@ impl Replica {
             };
             (s.frontend, status)
         });
+
         let refused = self
             .machine
             .data_loss()
@@ -88,7 +94,8 @@ impl Replica {
         if self.manager.status_changes() != self.liveness_seen
             || now >= self.refreshed_at + STATES_INTERVAL
         {
-            (self.liveness_seen, self.refreshed_at) = (self.manager.status_changes(), now);
+            self.liveness_seen = self.manager.status_changes();
+            self.refreshed_at = now;
             self.refresh_states();
         }
     }

@@ -8,11 +8,11 @@ use leasehold_proto::lease::LeaseState;
 use leasehold_proto::time::LocalTime;
 use leasehold_proto::types::FrontendId;
 use leasehold_proto::v1::{self, FrontendActivity};
-use leasehold_store_core::machine::{Command, FORMAT_SAMPLES};
+use leasehold_store_core::machine::Command;
 use sha2::{Digest, Sha256};
 
 use super::Replica;
-use crate::clock;
+use crate::{clock, log_format};
 
 const INTERVAL: Duration = Duration::from_secs(300);
 /// A new cluster has something to show sooner: the interval grows by this much with each sample.
@@ -67,7 +67,7 @@ fn traffic(
 impl Replica {
     /// Takes a sample if one is due.
     pub(crate) fn sample_to_propose(&mut self, now: LocalTime) -> Option<Command> {
-        if self.machine.format() < FORMAT_SAMPLES || self.machine.network().is_none() {
+        if !log_format::has_samples(self.machine.format()) || self.machine.network().is_none() {
             return None;
         }
 
@@ -94,6 +94,7 @@ impl Replica {
                 old.clone_from(new);
             }
         }
+
         let mut usage = BTreeMap::<u64, u64>::new();
         for pool in self.machine.pool_views() {
             let leases = pool
@@ -106,6 +107,7 @@ impl Replica {
                 *usage.entry(pool_key(&pool.name)).or_default() += in_use;
             }
         }
+
         (sample.pools, sample.in_use) = usage.into_iter().unzip();
         Some(Command::RecordSample(sample))
     }

@@ -239,7 +239,7 @@ impl Replica {
         let bytes: usize = self
             .proposals
             .iter()
-            .map(|(_, command)| size(command).1)
+            .map(|(_, command)| size(command).bytes)
             .sum();
         if bytes <= bytes_max {
             return;
@@ -312,7 +312,7 @@ mod tests {
         replica.proposals.extend(waiting());
         replica.limit_proposals(WAITING_BYTES_MAX);
         assert_eq!(replica.proposals.len(), 100);
-        replica.limit_proposals(size(&Command::Rebalance).1 * 99);
+        replica.limit_proposals(size(&Command::Rebalance).bytes * 99);
         assert!(replica.proposals.is_empty());
     }
 }

@@ -23,34 +23,31 @@ struct Subscriber {
 impl Subscriber {
     fn push(&mut self, body: Body) {
         let is_event = matches!(body, Body::Event(_));
-        if !self.report_dropped()
-            || self
-                .sender
-                .try_send(v1::TraceAnswer { body: Some(body) })
-                .is_err()
-        {
+        let is_sent = self.report_dropped() && self.try_send(body);
+        if !is_sent {
             self.dropped += u64::from(is_event);
         }
     }
 
+    /// Returns false if events were dropped and the queue has no room to say so.
     fn report_dropped(&mut self) -> bool {
-        if self.dropped > 0 {
-            let dropped = Body::Dropped(v1::TraceDropped {
-                by: String::new(),
-                events: self.dropped,
-            });
-            if self
-                .sender
-                .try_send(v1::TraceAnswer {
-                    body: Some(dropped),
-                })
-                .is_err()
-            {
-                return false;
-            }
+        if self.dropped == 0 {
+            return true;
+        }
+
+        let is_sent = self.try_send(Body::Dropped(v1::TraceDropped {
+            by: String::new(),
+            events: self.dropped,
+        }));
+        if is_sent {
             self.dropped = 0;
         }
-        true
+        is_sent
+    }
+
+    fn try_send(&self, body: Body) -> bool {
+        let answer = v1::TraceAnswer { body: Some(body) };
+        self.sender.try_send(answer).is_ok()
     }
 }
 

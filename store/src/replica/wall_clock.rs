@@ -19,14 +19,16 @@ fn is_reading(event: &EventRow) -> bool {
 
 impl Replica {
     pub(super) fn load_wall_clock(&mut self) {
-        // After a restore, a past time may be from the backup, or from a frontend that has counted back from now. The
-        // lost cluster's readings would date the second kind too early, when the address had another client. Without
-        // them the first kind is dated late, which names nobody wrongly.
+        // Only this cluster's own events are used. After a restore, a past time may come from the backup, or from a
+        // frontend that has counted back from now. The lost cluster's readings would date a frontend's time too early,
+        // when the address had another client. Without them, a time from the backup is dated too late, but no address
+        // is attributed to the wrong client.
         let events = self
             .machine
             .events_after(self.machine.first_own_event().saturating_sub(1))
             .map(|(_, event)| event)
             .filter(|event| event.unix_ms > 0);
+
         // The oldest event stands in for the readings that the journal has dropped.
         self.wall_clock = events
             .enumerate()
@@ -55,6 +57,7 @@ impl Replica {
         let Some(expected) = self.wall_clock.unix_ms(self.time().as_millis()) else {
             return;
         };
+
         let now = clock::unix_ms();
         if now.abs_diff(expected) >= STEP_MIN_MS && !self.has_events_in_flight() {
             let direction = if now > expected { "forward" } else { "back" };

@@ -69,6 +69,7 @@ impl SearchIndex {
                 ..Self::default()
             };
         }
+
         let version = machine.network().map(|network| network.version);
         if std::mem::replace(&mut self.network_version, version) != version {
             let hosts = self
@@ -76,11 +77,13 @@ impl SearchIndex {
                 .range(RecordKey::NetworkHost(0)..=RecordKey::NetworkHost(usize::MAX));
             self.outdated.extend(hosts.map(|(start, _)| *start));
         }
+
         self.recent_changes += changed.len();
         for key in changed {
             let Some((start, block)) = self.blocks.range_mut(..*key).next_back() else {
                 continue;
             };
+
             block.changes += 1;
             if self.recent_changes > CHANGES_MAX || block.changes > 2 * BLOCK_LEN {
                 self.outdated.insert(*start);
@@ -124,16 +127,19 @@ impl SearchIndex {
         if self.outdated.remove(&start) {
             self.rebuild(machine, start);
         }
+
         // After a reset, `after` may lie in the part that was just split off, whose size is unbounded.
         if self.outdated.contains(&self.block_start(after)) {
             return (Vec::new(), Some(after));
         }
+
         if let Some(terms) = terms {
             let next = self.skip(after, terms);
             if next != Some(after) {
                 return (Vec::new(), next);
             }
         }
+
         let records = self
             .rest_of_block(machine, after)
             .filter_map(|(_, record)| record)
@@ -172,6 +178,9 @@ impl SearchIndex {
             .rest_of_block(machine, start)
             .take(2 * BLOCK_LEN)
             .collect();
+
+        // Split a block that has doubled, and remove an empty one unless it is the first of its
+        // table.
         if records.len() == 2 * BLOCK_LEN {
             records.truncate(BLOCK_LEN);
             let rest = records[BLOCK_LEN - 1].0;
@@ -181,6 +190,7 @@ impl SearchIndex {
             self.blocks.remove(&start);
             return;
         }
+
         let mut hashes = Vec::new();
         for record in records.into_iter().filter_map(|(_, record)| record) {
             hashes.extend(hashes_of(&self.hasher, &record));

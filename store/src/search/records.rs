@@ -70,6 +70,7 @@ pub(super) fn record_at(machine: &Machine, key: RecordKey) -> Option<Record> {
         RecordKey::NetworkHost(number) => RecordKey::NetworkHost(number.saturating_sub(1)),
         RecordKey::Host(number) => RecordKey::Host(number.saturating_sub(1)),
     };
+
     records_after(machine, before)
         .find(|(at, _)| *at >= key)
         .filter(|(at, _)| *at == key)?
@@ -124,6 +125,7 @@ pub(crate) fn leases_above(
         .leases_from(after.map_or(Bound::Unbounded, Bound::Excluded))
         .peekable();
     let mut reserved = machine.reservations_above(after).peekable();
+
     std::iter::from_fn(move || {
         let at = pool_leases
             .peek()
@@ -131,6 +133,7 @@ pub(crate) fn leases_above(
             .into_iter()
             .chain(reserved.peek().map(|r| r.prefix))
             .min()?;
+
         let pool_lease = pool_leases.next_if(|lease| lease.prefix == at);
         let fixed = reserved
             .next_if(|r| r.prefix == at)

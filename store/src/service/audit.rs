@@ -91,6 +91,15 @@ fn record_of<T>(request: &Request<T>, subject: &str) -> AuditRecord {
     }
 }
 
+/// Whether two records describe the same request by the same caller.
+fn is_same_call(one: &AuditRecord, other: &AuditRecord) -> bool {
+    one.name == other.name
+        && one.certificate == other.certificate
+        && one.token == other.token
+        && one.call == other.call
+        && one.subject == other.subject
+}
+
 fn log(record: &AuditRecord) {
     let AuditRecord {
         call,
@@ -184,27 +193,16 @@ impl AuditedCall {
         let record = record_of(request, subject);
 
         let mut locked = replica.lock();
-        let is_repeat = |(last, until_ms): &mut (AuditRecord, u64)| {
-            record.unix_ms <= *until_ms
-                && last.name == record.name
-                && (&last.certificate, &last.token, &last.call, &last.subject)
-                    == (
-                        &record.certificate,
-                        &record.token,
-                        &record.call,
-                        &record.subject,
-                    )
+        let is_retry = |(last, until_ms): &mut (AuditRecord, u64)| {
+            record.unix_ms <= *until_ms && is_same_call(last, &record)
         };
         let record = locked
             .audit_queue
             .repeated
-            .take_if(is_repeat)
+            .take_if(is_retry)
             .map_or(record, |(first, _)| first);
 
-        locked
-            .audit_queue
-            .in_flight
-            .insert(record.id, (record.clone(), false));
+        locked.audit_queue.push_started(&record);
         Ok(Self {
             replica: Arc::clone(replica),
             record,
@@ -291,8 +289,10 @@ impl Drop for AuditedCall {
     fn drop(&mut self) {
         let mut replica = self.replica.lock();
         // The caller has disconnected, but its command may still be proposed.
-        if let Some((record, false)) = replica.audit_queue.in_flight.remove(&self.record.id) {
-            replica.record_call(&record);
+        if let Some(call) = replica.audit_queue.in_flight.remove(&self.record.id)
+            && !call.is_proposed
+        {
+            replica.record_call(&call.record);
         }
     }
 }
@@ -322,11 +322,7 @@ impl<'a> JoinAudit<'a> {
     /// Must be called before the token's use is proposed.
     pub(crate) fn start(&mut self, granted: &Identity) {
         self.record.subject = format!("{} {}", granted.role(), granted.name());
-        self.replica
-            .lock()
-            .audit_queue
-            .in_flight
-            .insert(self.record.id, (self.record.clone(), false));
+        self.replica.lock().audit_queue.push_started(&self.record);
     }
 
     pub(crate) fn end(self, failure: Option<&Status>) {

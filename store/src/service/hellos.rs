@@ -11,28 +11,45 @@ use prost::Message;
 const COUNT_MAX: usize = 4096;
 const BYTES_MAX: usize = 32 << 20;
 
-/// Each Hello with its encoded size and time of arrival, newest first.
+struct Seen {
+    hello: v1::Hello,
+    /// Its encoded size.
+    bytes: usize,
+    arrived_at: Instant,
+}
+
+/// Newest first.
 #[derive(Default)]
-pub(crate) struct Hellos(Mutex<VecDeque<(v1::Hello, usize, Instant)>>);
+pub(crate) struct Hellos(Mutex<VecDeque<Seen>>);
 
 impl Hellos {
     pub(super) fn record(&self, hello: &v1::Hello) {
         let mut seen = self.0.lock();
-        seen.retain(|(other, ..)| other.frontend != hello.frontend);
-        seen.push_front((hello.clone(), hello.encoded_len(), Instant::now()));
+        seen.retain(|other| other.hello.frontend != hello.frontend);
+        seen.push_front(Seen {
+            hello: hello.clone(),
+            bytes: hello.encoded_len(),
+            arrived_at: Instant::now(),
+        });
+
         seen.truncate(COUNT_MAX);
         let mut total = 0;
-        seen.retain(|(_, bytes, _)| {
-            total += bytes;
+        seen.retain(|one| {
+            total += one.bytes;
             total <= BYTES_MAX
         });
     }
 
     pub(super) fn list(&self) -> Vec<v1::SeenHello> {
         let seen = self.0.lock();
-        let list = seen.iter().map(|(hello, _, at)| v1::SeenHello {
-            hello: Some(hello.clone()),
-            age_ms: at.elapsed().as_millis().try_into().unwrap_or(u64::MAX),
+        let list = seen.iter().map(|one| v1::SeenHello {
+            hello: Some(one.hello.clone()),
+            age_ms: one
+                .arrived_at
+                .elapsed()
+                .as_millis()
+                .try_into()
+                .unwrap_or(u64::MAX),
         });
         list.collect()
     }

@@ -125,11 +125,11 @@ impl FrontendSession for SessionService {
                     log_if_waiting(&replica, &in_flight, &hello);
                     let frontend = hello.frontend.clone();
                     replica.lock().receive(connection, ToStore::Hello(hello));
-                    serve(&replica, (connection, &frontend), messages, &state, &permit).await;
+                    serve(&replica, connection, &frontend, messages, &state, &permit).await;
                     replica.lock().disconnected(connection);
                 }
-                Err(Some(message)) => send_refusal(&outbound, &peer, message),
-                Err(None) => {}
+                Err(NoHello::Refused(message)) => send_refusal(&outbound, &peer, *message),
+                Err(NoHello::Disconnected) => {}
             }
         });
 
@@ -247,16 +247,29 @@ fn send_refusal(outbound: &Outbound, peer: &PeerInfo, message: FromStore) {
     outbound.push(message);
 }
 
-/// Reads the Hello, and checks that the caller is the frontend named in it. `Err(None)`: the connection ended.
+/// Why a connection did not start with an acceptable Hello.
+enum NoHello {
+    Disconnected,
+    /// The message to send to the frontend.
+    Refused(Box<FromStore>),
+}
+
+impl NoHello {
+    fn refused(reason: RefusalReason, detail: &str) -> Self {
+        Self::Refused(Box::new(refused(reason, detail)))
+    }
+}
+
+/// Reads the Hello, and checks that the caller is the frontend named in it.
 async fn read_hello(
     messages: &mut Messages,
     caller: &Caller,
     hellos: &Hellos,
-) -> Result<Hello, Option<FromStore>> {
-    let protocol = |detail: &str| Some(refused(RefusalReason::Protocol, detail));
+) -> Result<Hello, NoHello> {
+    let protocol = |detail: &str| NoHello::refused(RefusalReason::Protocol, detail);
     let first = match tokio::time::timeout(HELLO_TIMEOUT, messages.message()).await {
         Ok(Ok(Some(first))) => first,
-        Ok(_) => return Err(None),
+        Ok(_) => return Err(NoHello::Disconnected),
         Err(_) => return Err(protocol("timed out waiting for Hello")),
     };
     let Some(Body::Hello(hello)) = &first.body else {
@@ -274,7 +287,7 @@ async fn read_hello(
     }
 
     if let Err(status) = caller.require_self(Role::Frontend, &hello.frontend) {
-        return Err(Some(refused(RefusalReason::Forbidden, status.message())));
+        return Err(NoHello::refused(RefusalReason::Forbidden, status.message()));
     }
 
     match ToStore::try_from(&first) {
@@ -290,7 +303,8 @@ async fn read_hello(
 /// Forwards a connection's messages to the session manager until either side closes it.
 async fn serve(
     replica: &SharedReplica,
-    (id, frontend): (ConnectionId, &FrontendId),
+    id: ConnectionId,
+    frontend: &FrontendId,
     mut messages: Messages,
     state: &QueueState,
     permit: &StreamPermit,

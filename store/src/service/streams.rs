@@ -42,6 +42,7 @@ pub(super) fn require_current(node: &RaftNode<Replica>, stale: bool) -> Result<(
     let is_current = raft.leader.is_some()
         && (raft.role != NodeRole::Leader || raft.has_quorum())
         && raft.applied.unwrap_or(0) + LAG_MAX >= raft.last_log.unwrap_or(0);
+
     if node.replica().lock().machine.cluster().is_none() {
         Err(Status::unavailable(
             "this node has not joined a cluster yet",

@@ -55,6 +55,7 @@ impl Block {
             match blocks.last_mut() {
                 Some(block) if block.id == id => block.push(fields(previous), change),
                 last => {
+                    // The previous block's size is a good estimate for this one.
                     let (bytes, hashes) =
                         last.map_or((256, 8), |last| (last.bytes.len(), last.hashes.len()));
                     let bytes = Vec::with_capacity(bytes + bytes / 8);

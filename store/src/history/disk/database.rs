@@ -98,6 +98,7 @@ impl Database {
         batch.put(meta, LEGACY_MARK_KEY, &legacy.encode_to_vec());
         batch.put(meta, MARK_KEY, &mark.encode_to_vec());
 
+        // The size stays unknown if the write fails, so that the next write sorts everything.
         let mut unsorted = self.unsorted.lock();
         let after = index::add(&self.db, &mut batch, blocks, unsorted.take())?;
         self.db.write(batch, !blocks.is_empty())?;
@@ -210,9 +211,8 @@ impl Database {
             return Ok(None);
         };
         let (key, _) = row?;
-        Ok(Some(u32::from_be_bytes(
-            *key.first_chunk().ok_or_else(|| self.db.damaged(&key))?,
-        )))
+        let day = key.first_chunk().ok_or_else(|| self.db.damaged(&key))?;
+        Ok(Some(u32::from_be_bytes(*day)))
     }
 
     fn decode(

@@ -41,6 +41,7 @@ pub(super) fn changes_of(
             .map(|len| Table::LegacyClients.key(day, &[&[len], duid].concat())),
         Subject::Alias(_) => None,
     };
+
     let column = db.changes()?;
     let id_at = start.as_ref().map_or(0, Vec::len);
     let read = move |index_key: &[u8]| -> Result<Option<Change>, DiskError> {
@@ -51,6 +52,7 @@ pub(super) fn changes_of(
             .map(|value| decode(db, &key, &value))
             .transpose()
     };
+
     let rows = start
         .into_iter()
         .flat_map(move |start| column.rows(&start, &[]));
@@ -58,19 +60,12 @@ pub(super) fn changes_of(
 }
 
 fn decode(db: &HistoryDb, key: &[u8], value: &[u8]) -> Result<Change, DiskError> {
-    let parts = ChangeId::parse(key).zip(Change::decode(value).ok());
-    let (
-        ChangeId {
-            at_unix_ms,
-            index,
-            place,
-        },
-        change,
-    ) = parts.ok_or_else(|| db.damaged(key))?;
+    let id = ChangeId::parse(key).ok_or_else(|| db.damaged(key))?;
+    let change = Change::decode(value).map_err(|_| db.damaged(key))?;
     Ok(Change {
-        at_unix_ms,
-        index,
-        place,
+        at_unix_ms: id.at_unix_ms,
+        index: id.index,
+        place: id.place,
         ..change
     })
 }

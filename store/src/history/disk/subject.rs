@@ -54,6 +54,7 @@ pub(super) fn for_each(change: &Change, mut visit: impl FnMut(Subject<'_>)) {
         visit(Subject::Prefix(prefix));
     }
     visit(Subject::Client(&holder.duid));
+
     if change.kind() != ChangeKind::Renewed {
         for (field, term) in Identifiers::of_holder(holder).terms() {
             if matches!(

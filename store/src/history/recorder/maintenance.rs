@@ -2,7 +2,7 @@
 
 use leasehold_store_raft::rocks::DiskError;
 
-use super::{History, HistoryMetrics, Summary};
+use super::{History, HistoryMetrics, LinesCursor, Summary};
 use crate::history::disk::DAY_MS;
 
 impl History {
@@ -42,12 +42,15 @@ impl History {
 
         let mut cursor = self.lines_cursor.lock();
         let mut write = || -> Result<bool, Box<dyn std::error::Error>> {
-            let Some((number, changes)) = db.outgoing(cursor.0)? else {
+            let Some((number, changes)) = db.outgoing(cursor.batch)? else {
                 return Ok(false);
             };
-            lines.write(&changes, &mut cursor.1)?;
+            lines.write(&changes, &mut cursor.lines_written)?;
             db.remove_outgoing(number)?;
-            *cursor = (number + 1, 0);
+            *cursor = LinesCursor {
+                batch: number + 1,
+                lines_written: 0,
+            };
             Ok(true)
         };
         let written = write().map_err(|error| {

@@ -65,6 +65,15 @@ struct Summary {
     write_error: Option<String>,
 }
 
+/// How far the line output has got.
+#[derive(Default)]
+struct LinesCursor {
+    /// The number of the next outgoing batch.
+    batch: u64,
+    /// How many of its lines have been written.
+    lines_written: usize,
+}
+
 /// A node's lease history.
 pub struct History {
     config: HistoryConfig,
@@ -75,8 +84,7 @@ pub struct History {
     write_lock: Mutex<()>,
     summary: Mutex<Summary>,
     lines: Option<LineWriter>,
-    /// Number of the next outgoing batch, and how many of its lines have been written.
-    lines_cursor: Mutex<(u64, usize)>,
+    lines_cursor: Mutex<LinesCursor>,
     lines_error: Mutex<Option<String>>,
 }
 
@@ -84,18 +92,7 @@ impl History {
     /// Opens or creates the history in a directory that only its owner can read. Blocks.
     pub fn open(config: HistoryConfig) -> Result<Self, HistoryError> {
         let lines = config.lines.as_ref().map(LineWriter::new).transpose()?;
-        let open = || {
-            let created = DirBuilder::new()
-                .recursive(true)
-                .mode(0o700)
-                .create(&config.dir);
-            created.map_err(|error| {
-                DiskError::system("creating the lease history directory", &config.dir, &error)
-            })?;
-            let db = Database::open(&config.dir)?;
-            Ok((db.mark()?, db))
-        };
-        let (mark, db) = open().map_err(|error| match error {
+        let (mark, db) = open_database(&config).map_err(|error| match error {
             DiskError::Damaged { .. } => HistoryError::Damaged(error),
             error => HistoryError::Disk(error),
         })?;
@@ -132,7 +129,8 @@ impl History {
         } = entry;
         let blocks = Block::encode((0..).zip(&changes), |(place, change), into| {
             history_record::fill(change, network.as_deref(), clocks, &wall_clock, into);
-            (into.index, into.place) = (position.1, place);
+            into.index = position.1;
+            into.place = place;
         });
 
         let mut queue = self.queue.lock();
@@ -166,7 +164,7 @@ impl History {
             .lines
             .as_ref()
             .map_or(0, |_| summary.mark.lines_from_unix_ms);
-        changes.retain(|change| (1..=change.at_unix_ms).contains(&lines_from));
+        changes.retain(|change| lines_from > 0 && change.at_unix_ms >= lines_from);
 
         for span in page.complete {
             spans::add(&mut summary.mark.recorded, span);
@@ -206,6 +204,19 @@ impl History {
     }
 }
 
+fn open_database(config: &HistoryConfig) -> Result<(HistoryMark, Database), DiskError> {
+    DirBuilder::new()
+        .recursive(true)
+        .mode(0o700)
+        .create(&config.dir)
+        .map_err(|error| {
+            DiskError::system("creating the lease history directory", &config.dir, &error)
+        })?;
+
+    let db = Database::open(&config.dir)?;
+    Ok((db.mark()?, db))
+}
+
 impl Summary {
     /// Advances the mark past an entry. Returns true if the entry is already recorded and is being replayed after a
     /// restart.
@@ -231,8 +242,8 @@ impl Summary {
                 }
             }
 
-            let elapsed_ms =
-                time_ms.saturating_sub(std::mem::replace(&mut mark.cluster_time_ms, time_ms));
+            let elapsed_ms = time_ms.saturating_sub(mark.cluster_time_ms);
+            mark.cluster_time_ms = time_ms;
 
             // Only other nodes can locate an outage among entries that this node missed.
             let is_next = mark.at_unix_ms > 0 && (self.is_contiguous || !is_same_log);

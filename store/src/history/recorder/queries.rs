@@ -182,20 +182,22 @@ impl History {
             place: 0,
         };
 
+        // An empty or malformed token starts at the beginning of the period.
+        let start = ChangeId::parse(from).unwrap_or_default().max(first);
+
         let mut changes = Vec::new();
         let mut next = Vec::new();
-        self.db()?.scan(
-            ChangeId::parse(from).unwrap_or_default().max(first),
-            |change| {
-                let is_wanted = change.at_unix_ms <= during.until_unix_ms;
-                if is_wanted && changes.len() == PAGE_LEN {
-                    next = ChangeId::of(&change).page_token();
-                } else if is_wanted {
-                    changes.push(change);
-                }
-                is_wanted && next.is_empty()
-            },
-        )?;
+        self.db()?.scan(start, |change| {
+            if change.at_unix_ms > during.until_unix_ms {
+                return false;
+            }
+            if changes.len() == PAGE_LEN {
+                next = ChangeId::of(&change).page_token();
+                return false;
+            }
+            changes.push(change);
+            true
+        })?;
         Ok((changes, next))
     }
 
@@ -212,21 +214,21 @@ impl History {
 
         let mut from = Some(Vec::new());
         std::iter::from_fn(move || {
-            Some(
-                self.changes(rest, &from.take()?, last.min(now_unix_ms))
-                    .map(|(changes, next)| {
-                        let complete = spans::without(
-                            spans::take_completed(&mut rest, &changes, next.is_empty()),
-                            &gaps,
-                        );
-                        from = Some(next).filter(|next| !next.is_empty());
-                        v1::HistoryPage {
-                            changes,
-                            complete,
-                            outages: std::mem::take(&mut outages),
-                        }
-                    }),
-            )
+            let token = from.take()?;
+            let (changes, next) = match self.changes(rest, &token, last.min(now_unix_ms)) {
+                Ok(page) => page,
+                Err(error) => return Some(Err(error)),
+            };
+
+            let completed = spans::take_completed(&mut rest, &changes, next.is_empty());
+            if !next.is_empty() {
+                from = Some(next);
+            }
+            Some(Ok(v1::HistoryPage {
+                changes,
+                complete: spans::without(completed, &gaps),
+                outages: std::mem::take(&mut outages),
+            }))
         })
     }
 }

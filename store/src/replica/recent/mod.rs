@@ -69,7 +69,9 @@ impl RecentChanges {
     /// Clears the buffer after the state was loaded or bootstrapped.
     pub(crate) fn reset(&mut self, at: EntryStamp) {
         self.entries.clear();
-        (self.changes_len, self.horizon, self.latest) = (0, at, at);
+        self.changes_len = 0;
+        self.horizon = at;
+        self.latest = at;
         self.latest_applied_at = Some(Instant::now());
     }
 
@@ -77,11 +79,13 @@ impl RecentChanges {
         if at.incarnation != self.latest.incarnation {
             return self.reset(at);
         }
+
         if self.horizon.unix_ms == 0 {
             self.horizon.unix_ms = at.unix_ms;
         }
         self.latest = at;
         self.latest_applied_at = Some(Instant::now());
+
         if !changes.is_empty() {
             self.changes_len += changes.len();
             self.entries.push_back(Arc::new(Entry {
@@ -90,12 +94,14 @@ impl RecentChanges {
                 changes: PackedChanges::new(&changes),
             }));
         }
+
         while self.changes_len > CHANGES_MAX
             && let Some(oldest) = self.entries.pop_front()
         {
             self.changes_len -= oldest.len;
             self.horizon = oldest.at;
         }
+
         self.updates.send_replace(());
     }
 
@@ -120,32 +126,37 @@ impl RecentChanges {
         index: u64,
     ) -> Option<impl Iterator<Item = &Arc<Entry>>> {
         let is_retained = incarnation == self.latest.incarnation && index >= self.horizon.index;
-        is_retained.then(|| {
-            self.entries.range(
-                self.entries
-                    .partition_point(|entry| entry.at.index <= index)..,
-            )
-        })
+        if !is_retained {
+            return None;
+        }
+
+        let first = self
+            .entries
+            .partition_point(|entry| entry.at.index <= index);
+        Some(self.entries.range(first..))
     }
 
     /// The index just before the first change at or after `unix_ms`, or `None` if some have been discarded.
     pub(crate) fn index_before(&self, unix_ms: u64) -> Option<u64> {
+        let is_retained = self.horizon.unix_ms > 0 && self.horizon.unix_ms < unix_ms;
+        if !is_retained {
+            return None;
+        }
+
         let first = self
             .entries
             .iter()
             .find(|entry| entry.at.unix_ms >= unix_ms);
-        (1..unix_ms)
-            .contains(&self.horizon.unix_ms)
-            .then(|| first.map_or(self.latest.index, |entry| entry.at.index - 1))
+        Some(first.map_or(self.latest.index, |entry| entry.at.index - 1))
     }
 
     /// The end of the second in which the last change happened, unless an entry has passed it already. Active
     /// Leasequery sends whole seconds, so the leader writes an entry at that time.
     pub(crate) fn open_second_ends_ms(&self) -> Option<u64> {
-        let ends = (self.entries.back()?.at.unix_ms / 1000 + 1) * 1000;
-        (ends - 1000..ends)
-            .contains(&self.latest.unix_ms)
-            .then_some(ends)
-            .filter(|ends| *ends > 1000)
+        let starts = self.entries.back()?.at.unix_ms / 1000 * 1000;
+        let ends = starts + 1000;
+        // A time of 0 is unknown.
+        let is_open = starts > 0 && (starts..ends).contains(&self.latest.unix_ms);
+        is_open.then_some(ends)
     }
 }

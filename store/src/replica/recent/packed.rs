@@ -32,11 +32,13 @@ impl PackedChanges {
                 .zip(new)
                 .is_some_and(|(old, new)| old.binding == new.binding && old.extra == new.extra);
             let old = if is_renewal { None } else { old };
+
             out.varint(
                 old.map_or(0, |_| HAS_OLD)
                     | new.map_or(0, |_| HAS_NEW)
                     | (u64::from(is_renewal) * IS_RENEWAL),
             );
+
             for next in old.into_iter().chain(new).map(fields) {
                 out.numbers(&previous.0, &next.0);
                 out.bytes(previous.1, next.1);
@@ -44,6 +46,7 @@ impl PackedChanges {
                 previous = next;
             }
         }
+
         // Shrinking in place would not return the spare capacity.
         Self(bytes[..].into())
     }
@@ -63,6 +66,7 @@ impl PackedChanges {
             };
             let [old, new] = [HAS_OLD, HAS_NEW]
                 .map(|flag| (flags & flag != 0).then(|| read().expect("`new` packed a lease")));
+
             Some(HeldChange {
                 old: if flags & IS_RENEWAL == 0 {
                     old
@@ -97,6 +101,7 @@ fn fields(lease: &Lease) -> Fields<'_> {
         (lease.prefix.bits() >> 64) as u64,
         lease.prefix.bits() as u64,
     );
+
     let mut numbers = [0; NUMBERS];
     numbers[..HEADER_NUMBERS].copy_from_slice(&[
         u64::from_le_bytes(small),
@@ -124,6 +129,7 @@ fn from_fields((numbers, duid, extra): Fields<'_>) -> Option<Lease> {
             .find(|known| *known as u8 == state)?,
         confirmation: i32::from(confirmation).try_into().ok()?,
     };
+
     let mut lease = Lease::from_numbers(header, Duid::new(duid).ok()?, rest);
     if !extra.is_empty() {
         lease.extra = Some(LeaseExtra::from_bytes(extra));

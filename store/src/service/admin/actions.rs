@@ -112,13 +112,11 @@ impl AdminService {
         let newest = newest_epoch_if_down(&self.replica.lock(), &frontend)?;
         self.require_format(FORMAT_SECOND)?;
 
-        match self
-            .propose(Command::RemoveFrontend {
-                frontend: frontend.clone(),
-                newest,
-            })
-            .await?
-        {
+        let command = Command::RemoveFrontend {
+            frontend: frontend.clone(),
+            newest,
+        };
+        match self.propose(command).await? {
             Outcome::Declared(epochs) => {
                 let mut replica = self.replica.lock();
                 replica.record_event(frontend.as_str(), "removed", by, true);
@@ -163,14 +161,8 @@ impl AdminService {
                     lease.state_since_ms = ended.cluster_time_ms;
                     return Ok(ended);
                 }
-                Ok(view::lease(
-                    &replica,
-                    replica
-                        .machine
-                        .lease(prefix)
-                        .as_deref()
-                        .ok_or_else(not_leased)?,
-                ))
+                let lease = replica.machine.lease(prefix).ok_or_else(not_leased)?;
+                Ok(view::lease(&replica, &lease))
             }
             Outcome::LeaseFreed(false) => Err(not_leased()),
             other => Err(errors::unexpected(&other)),
@@ -186,13 +178,11 @@ impl AdminService {
         self.prepare_write().await?;
         require_known(&self.replica.lock(), &frontend)?;
 
-        match self
-            .propose(Command::Drain {
-                frontend: frontend.clone(),
-                on: request.on,
-            })
-            .await?
-        {
+        let command = Command::Drain {
+            frontend: frontend.clone(),
+            on: request.on,
+        };
+        match self.propose(command).await? {
             Outcome::Drained { changed } => {
                 let warnings = if request.on {
                     super::warnings::for_drain(&self.replica.lock(), &frontend)

@@ -5,10 +5,11 @@ use std::net::Ipv6Addr;
 use leasehold_proto::types::Duid;
 use leasehold_proto::v1;
 use leasehold_proto::v1::reconfigure_request::Whom;
-use leasehold_store_core::machine::{Command, FORMAT_SECOND};
+use leasehold_store_core::machine::Command;
 use tonic::Status;
 
 use super::{AdminService, errors};
+use crate::log_format;
 
 /// Maximum number of records per response.
 const PAGE_RECORDS: usize = 1000;
@@ -20,11 +21,12 @@ impl AdminService {
     ) -> Result<v1::ListAuditAnswer, Status> {
         if !request.stale {
             self.require_leader(errors::no_quorum_to_read).await?;
-            if self.replica.lock().machine.format() >= FORMAT_SECOND {
+            if log_format::has_audit_records(self.replica.lock().machine.format()) {
                 // An empty command flushes the pending records, which precede it in the log.
                 self.propose(Command::RecordCalls(Vec::new())).await?;
             }
         }
+
         let replica = self.replica.lock();
         let newer = || replica.machine.audit_after(request.after);
         let skipped = match request.last {

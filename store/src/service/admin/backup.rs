@@ -30,6 +30,7 @@ impl AdminService {
         by: &str,
     ) -> Result<ReceiverStream<Chunk>, Status> {
         let history = history.then(|| self.history(false)).transpose()?;
+
         let mut metrics = self.node.metrics();
         let caught_up = metrics.wait_for(|now| now.applied.unwrap_or(0) >= at_least_index);
         if !tokio::time::timeout(CATCH_UP_TIMEOUT, caught_up)
@@ -41,12 +42,14 @@ impl AdminService {
                 self.name
             )));
         }
+
         let Ok(permit) = Arc::clone(&self.backups).try_acquire_owned() else {
             return Err(Status::unavailable(format!(
                 "{} is busy sending other backups",
                 self.name
             )));
         };
+
         tracing::info!(event = "backup_taken", "backup requested {by}");
         let (chunks, receiver) = mpsc::channel(CHUNKS_IN_FLIGHT);
         let node = self.node.clone();

@@ -80,6 +80,7 @@ impl Admin for AdminService {
         let _records = self
             .prepare_record_read(&request, request.get_ref().stale)
             .await?;
+
         let replica = self.replica.lock();
         let names = replica
             .machine
@@ -91,6 +92,7 @@ impl Admin for AdminService {
             .filter(|name| replica.machine.joined("frontend", name).is_some())
             .cloned()
             .collect();
+
         let mut frontends = view::frontends(&replica);
         if request.get_ref().latest {
             frontends.retain(|session| session.current || session.epoch == 0);
@@ -159,6 +161,7 @@ impl Admin for AdminService {
                 .await
                 .map(Response::new);
         }
+
         let call = self.audited(&request, &[Role::Admin], &request.get_ref().note)?;
         call.end(self.apply(request.into_inner(), &call.caller).await)
     }
@@ -351,15 +354,12 @@ impl Admin for AdminService {
     }
 
     async fn backup(&self, request: Request<BackupRequest>) -> RpcResult<Self::BackupStream> {
-        let call = self.audited(
-            &request,
-            &[Role::Admin],
-            if request.get_ref().history {
-                "with history"
-            } else {
-                ""
-            },
-        )?;
+        let subject = if request.get_ref().history {
+            "with history"
+        } else {
+            ""
+        };
+        let call = self.audited(&request, &[Role::Admin], subject)?;
         call.end(self.send_backup(request.into_inner(), &call.by).await)
     }
 
@@ -394,6 +394,7 @@ impl Admin for AdminService {
             args.replace,
             "replace",
         );
+
         if args.dry_run {
             let by = by(&authorize(
                 &self.replica,
@@ -406,6 +407,7 @@ impl Admin for AdminService {
                 .await
                 .map(Response::new);
         }
+
         let call = self.audited(&request, &[Role::Admin], &subject)?;
         call.end(self.handle_import(request.into_inner(), &call.by).await)
     }
@@ -416,6 +418,7 @@ impl Admin for AdminService {
         if !remove.is_empty() {
             names = format!("{names}, removing {}", summarize(remove, String::clone));
         }
+
         let call = self.audited(&request, &Role::OPERATORS, &names)?;
         call.end_hosts(self.handle_put_hosts(request.into_inner(), &call.by).await)
     }

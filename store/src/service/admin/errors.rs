@@ -28,6 +28,7 @@ pub(super) fn no_quorum(metrics: &NodeMetrics) -> Status {
     if let Some(blocked) = &metrics.blocked {
         return Status::unavailable(blocked.to_string());
     }
+
     let own = |m: &MemberMetrics| m.raft_id == metrics.raft_id;
     let voters: Vec<&MemberMetrics> = metrics.members.iter().filter(|m| m.voter).collect();
     let needed = voters.len() / 2 + 1;
@@ -35,6 +36,7 @@ pub(super) fn no_quorum(metrics: &NodeMetrics) -> Status {
         .iter()
         .copied()
         .partition(|m| is_reachable(metrics, m));
+
     let advice = match voters.iter().find(|m| !own(m)) {
         Some(other) if voters.len() == 2 && metrics.is_voter() => format!(
             "if {0} stays off or has lost its disk, run `leasehold recover --lost {0}`",
@@ -63,12 +65,14 @@ pub(super) fn no_quorum(metrics: &NodeMetrics) -> Status {
             )),
         };
     }
+
     if reachable.len() >= needed {
         return Unavailable::Election.status(
             "the store nodes did not agree in time because of a slow disk or a network interruption: try \
              again",
         );
     }
+
     missing.sort_by(|a, b| a.node.name.cmp(&b.node.name));
     let missing: Vec<&str> = missing.iter().map(|m| m.node.name.as_str()).collect();
     Status::unavailable(format!(
@@ -147,6 +151,7 @@ pub(super) fn unknown<'n>(kind: &str, name: &str, known: impl Iterator<Item = &'
             name_list(&shards)
         ));
     }
+
     let known: Vec<&str> = known.into_iter().collect();
     Status::not_found(match known.is_empty() {
         true => format!("there is no {kind} `{name}`; none exists yet"),

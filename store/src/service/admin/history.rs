@@ -28,11 +28,18 @@ const REPORT_DELAY_MS: u64 = 60_000;
 /// Maximum number of clients and addresses whose history one request reads.
 const QUERIES_MAX: usize = 256;
 
+/// Which of a query's assignments are wanted.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Wanted {
+    /// Those that match the needle or one of the routers.
+    Matching,
+    All,
+}
+
 /// What to look up in the history.
 #[derive(Default)]
 pub(super) struct Subjects {
-    /// Each query, and whether all its assignments are wanted or only those that match `needle`.
-    queries: BTreeMap<HistoryQuery, bool>,
+    queries: BTreeMap<HistoryQuery, Wanted>,
     needle: Needle,
     /// The clients' current addresses. The machine has no index of fixed leases and registrations by client.
     addresses: Vec<u128>,
@@ -46,12 +53,12 @@ impl Subjects {
         let mut matches = Matches::new(replica, QUERIES_MAX + 1);
         matches.add_overlapping(prefix);
 
-        let mut queries = BTreeMap::from([(HistoryQuery::Address(prefix.bits()), true)]);
+        let mut queries = BTreeMap::from([(HistoryQuery::Address(prefix.bits()), Wanted::All)]);
         for (_, record) in matches.iter() {
             if let Some((inner, _)) = record.assignment()
                 && prefix.contains(inner)
             {
-                queries.insert(HistoryQuery::Address(inner.bits()), true);
+                queries.insert(HistoryQuery::Address(inner.bits()), Wanted::All);
             }
         }
         Self {
@@ -69,12 +76,12 @@ impl Subjects {
         let mut queries: BTreeMap<_, _> = duids
             .into_iter()
             .flatten()
-            .map(|duid| (HistoryQuery::Client(duid), false))
+            .map(|duid| (HistoryQuery::Client(duid), Wanted::Matching))
             .collect();
         queries.extend(
             needle
                 .prefix()
-                .map(|prefix| (HistoryQuery::Address(prefix.bits()), true)),
+                .map(|prefix| (HistoryQuery::Address(prefix.bits()), Wanted::All)),
         );
 
         let mut addresses = Vec::new();
@@ -97,14 +104,18 @@ impl Subjects {
                     routers.insert((duid.as_bytes().to_vec(), address.octets().to_vec()));
                     wants_all = false;
                 }
-                *queries
-                    .entry(HistoryQuery::Client(duid.clone()))
-                    .or_default() |= wants_all;
+
+                let query = HistoryQuery::Client(duid.clone());
+                if wants_all {
+                    queries.insert(query, Wanted::All);
+                } else {
+                    queries.entry(query).or_insert(Wanted::Matching);
+                }
             } else if needle
                 .prefix()
                 .is_some_and(|wanted| wanted.contains(prefix))
             {
-                queries.insert(HistoryQuery::Address(prefix.bits()), true);
+                queries.insert(HistoryQuery::Address(prefix.bits()), Wanted::All);
             }
         }
 
@@ -133,7 +144,9 @@ impl Subjects {
     ) -> Result<(Vec<v1::Holding>, bool), DiskError> {
         for term in self.needle.terms() {
             for duid in history.clients_with(term, during.from_unix_ms, QUERIES_MAX + 1)? {
-                self.queries.entry(HistoryQuery::Client(duid)).or_default();
+                self.queries
+                    .entry(HistoryQuery::Client(duid))
+                    .or_insert(Wanted::Matching);
             }
         }
 
@@ -146,11 +159,11 @@ impl Subjects {
 
         let mut all = Vec::new();
         let mut more = self.queries.len() > QUERIES_MAX;
-        for ((query, wants_all), state) in self.queries.iter().zip(states) {
+        for ((query, wanted), state) in self.queries.iter().zip(states) {
             let (mut found, is_truncated) =
                 history.assignments(query, during, state, clock::unix_ms())?;
             found.retain(|assignment| {
-                *wants_all
+                *wanted == Wanted::All
                     || assignment
                         .holder
                         .as_ref()
@@ -179,7 +192,7 @@ impl AdminService {
                     convert::address(bytes, "address").map_err(|e| invalid(&e))?,
                 );
                 let subjects = Subjects {
-                    queries: [(query, true)].into(),
+                    queries: [(query, Wanted::All)].into(),
                     ..Subjects::default()
                 };
                 return self
@@ -229,8 +242,8 @@ impl AdminService {
         self.with_history(stale, move |history| {
             history.save();
             let now = clock::unix_ms();
-            let [mut missing, mut gaps] =
-                [period, None].map(|during| history.missing(during, now, !stale));
+            let mut missing = history.missing(period, now, !stale);
+            let mut gaps = history.missing(None, now, !stale);
             let (assignments, more) = subjects.read(history, &replica, during)?;
 
             let held = assignments
@@ -385,14 +398,12 @@ fn current_state(
         .flat_map(|address| machine.reservations_at(Prefix::address(*address)));
     let fixed = reserved.filter_map(|reservation| {
         let is_expired = machine.fixed_lease(reservation)?.state == LeaseState::Expired;
-        Some((
-            if is_expired {
-                ChangeKind::Expired
-            } else {
-                ChangeKind::Renewed
-            },
-            reservation.lease.clone()?,
-        ))
+        let kind = if is_expired {
+            ChangeKind::Expired
+        } else {
+            ChangeKind::Renewed
+        };
+        Some((kind, reservation.lease.clone()?))
     });
     let leases = fixed.chain(leases.into_iter().map(|lease| (ChangeKind::Renewed, lease)));
     let active = leases.filter(|(_, lease)| {

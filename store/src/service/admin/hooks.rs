@@ -41,6 +41,7 @@ impl Replica {
             queue_bytes,
             ..
         } = *hook;
+
         let oldest = self.machine.hooks().events_from(id, 0).next();
         let problem = match self.node_file.hook(&name) {
             _ if !self.manager.is_leading() => None,
@@ -48,6 +49,7 @@ impl Replica {
             Some(own) if pending > 0 => own.problem.lock().clone(),
             Some(_) => None,
         };
+
         v1::HookInfo {
             lag_secs: oldest.map_or(0, |event| {
                 self.time().as_millis().saturating_sub(event.row.at_ms) / 1000
@@ -81,6 +83,7 @@ impl Replica {
             let mut warn = |code, text: String| {
                 warnings.push(Warning::new(code, format!("hook {name} {text}")))
             };
+
             if lag_secs > LAG_MAX_SECS {
                 let why = if problem.is_empty() {
                     "the receiver is not keeping up"
@@ -97,6 +100,7 @@ impl Replica {
                 let text = format!("has dropped events in the last hour ({dropped} in total)");
                 warn(WarningCode::HookEventsDropped, text);
             }
+
             let Some(network) = self.machine.network() else {
                 continue;
             };
@@ -133,6 +137,7 @@ impl AdminService {
     ) -> Result<v1::RemoveHookAnswer, Status> {
         self.prepare_write().await?;
         self.require_format(FORMAT_HOOKS)?;
+
         if self.replica.lock().node_file.hook(name).is_some() {
             return Err(Status::failed_precondition(format!(
                 "hook {name} is still configured on {}: delete it from every store node's file and run \
@@ -140,6 +145,7 @@ impl AdminService {
                 self.name
             )));
         }
+
         let unknown =
             || Status::not_found("there is no hook with that name: see `leasehold hooks`");
         self.replica
@@ -148,10 +154,12 @@ impl AdminService {
             .hooks()
             .named(name)
             .ok_or_else(unknown)?;
+
         let discarded = match self.propose(Command::RemoveHook(name.to_owned())).await? {
             Outcome::HookRemoved(discarded) => discarded.ok_or_else(unknown)?,
             other => return Err(errors::unexpected(&other)),
         };
+
         let reason = format!("{by}; pending events discarded: {discarded}");
         self.replica
             .lock()

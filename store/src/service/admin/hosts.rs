@@ -10,20 +10,14 @@ use leasehold_model::network::names::check_hostname;
 use leasehold_proto::frontend_level::FrontendLevel;
 use leasehold_proto::types::FrontendId;
 use leasehold_proto::v1::{self, HostChange, HostRefusal};
-use leasehold_store_core::machine::{
-    Command, FORMAT_ATOMIC_HOSTS, FORMAT_LINES, HOSTS_PER_COMMAND, Machine, Outcome,
-};
+use leasehold_store_core::machine::{Command, HOSTS_PER_COMMAND, Machine, Outcome};
 use tonic::Status;
 
 use super::limits::{check_size, prefix};
 use super::scan::link_filter;
 use super::{AdminService, errors, lease_loss, lines, reservations};
+use crate::log_format;
 use crate::replica::Replica;
-
-/// Every change to networks or hosts needs this format. Older nodes would drop fields and diverge.
-pub(super) const FORMAT_NETWORK_FIELDS: u32 = 4;
-/// Nodes with an older format cannot parse `urlencode()`, so they would refuse what the others apply.
-const FORMAT_URLENCODE: u32 = 6;
 
 /// Refuses a change that would lock out connected frontends. `needed` is called only if there are older ones.
 pub(super) fn require_frontend_level(
@@ -66,7 +60,7 @@ pub(super) fn needs_format_5(host: &Host) -> bool {
 }
 
 pub(super) fn require_format_5(replica: &Replica) -> Result<(), Status> {
-    if replica.machine.format() >= FORMAT_LINES {
+    if log_format::has_lines(replica.machine.format()) {
         return Ok(());
     }
     Err(Status::failed_precondition(
@@ -80,7 +74,7 @@ pub(super) fn require_known_functions(
     replica: &Replica,
     needed: impl FnOnce() -> FrontendLevel,
 ) -> Result<(), Status> {
-    if replica.machine.format() >= FORMAT_URLENCODE || needed() < FrontendLevel::FIFTH {
+    if log_format::has_urlencode(replica.machine.format()) || needed() < FrontendLevel::FIFTH {
         return Ok(());
     }
     Err(Status::failed_precondition(
@@ -149,6 +143,10 @@ pub(super) fn info(machine: &Machine, host: &Host) -> v1::HostInfo {
     }
 }
 
+fn lease_loss_reason(loss: &str) -> String {
+    format!("{loss}; use --allow-lease-loss if this is intended")
+}
+
 /// The reason for rejecting each host that would take a lease from a client, by position in the request.
 fn lease_losses(machine: &Machine, request: &v1::PutHostsRequest) -> BTreeMap<usize, String> {
     if request.atomic {
@@ -178,9 +176,7 @@ fn lease_losses(machine: &Machine, request: &v1::PutHostsRequest) -> BTreeMap<us
         let (_, loss) =
             lease_loss::displaced(machine, old(&new.name).into_iter(), std::iter::once(new))
                 .next()?;
-        Some(format!(
-            "{loss}; use --allow-lease-loss if this is intended"
-        ))
+        Some(lease_loss_reason(&loss))
     };
     positions
         .into_iter()
@@ -207,10 +203,7 @@ fn joint_lease_losses(machine: &Machine, request: &v1::PutHostsRequest) -> BTree
     let mut losses = BTreeMap::new();
     for (host, loss) in lease_loss::displaced(machine, old.map(Arc::as_ref), new.iter().flatten()) {
         if let Some(at) = positions.get(host.name.as_str()) {
-            losses.insert(
-                *at,
-                format!("{loss}; use --allow-lease-loss if this is intended"),
-            );
+            losses.insert(*at, lease_loss_reason(&loss));
         }
     }
     losses
@@ -378,7 +371,7 @@ impl AdminService {
     ) -> Result<v1::ChangeHostsAnswer, Status> {
         let names = Vec::from_iter(put.iter().map(|host| &host.name).chain(&remove).cloned());
         self.require_leader(errors::no_quorum).await?;
-        if self.replica.lock().machine.format() < FORMAT_ATOMIC_HOSTS {
+        if !log_format::has_atomic_host_changes(self.replica.lock().machine.format()) {
             let why = "older store nodes cannot change several hosts at once: upgrade them first";
             let refusal = v1::HostResult::refused(HostRefusal::Unspecified, why.to_owned());
             return Ok(v1::ChangeHostsAnswer {
@@ -411,10 +404,7 @@ impl AdminService {
                 && let Some((_, loss)) =
                     lease_loss::displaced(machine, old.into_iter(), std::iter::empty()).next()
             {
-                refused.push((
-                    at,
-                    format!("{loss}; use --allow-lease-loss if this is intended"),
-                ));
+                refused.push((at, lease_loss_reason(&loss)));
             } else {
                 names.push(name);
             }
@@ -447,7 +437,7 @@ impl AdminService {
         let before: Vec<Option<Arc<Host>>> = {
             let replica = self.replica.lock();
             let older = self.older_members(&replica.machine);
-            if replica.machine.format() < FORMAT_NETWORK_FIELDS && !older.is_empty() {
+            if !log_format::has_network_fields(replica.machine.format()) && !older.is_empty() {
                 return Err(Status::failed_precondition(format!(
                     "host reservations cannot be changed until all store nodes run this release and are \
                      reachable: upgrade {} first",
@@ -469,7 +459,8 @@ impl AdminService {
                     .flat_map(|network| network.check_hosts(hosts))
                     .flatten()
             };
-            if replica.machine.format() < FORMAT_LINES && valid().any(|host| needs_format_5(&host))
+            if !log_format::has_lines(replica.machine.format())
+                && valid().any(|host| needs_format_5(&host))
             {
                 require_format_5(&replica)?;
             }

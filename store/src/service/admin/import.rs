@@ -16,6 +16,7 @@ impl AdminService {
         check_size(request.leases.len(), &request)?;
         self.require_leader(errors::no_quorum).await?;
         self.require_format(FORMAT_SECOND)?;
+
         let import = v1::ImportLeases {
             leases: request.leases,
             replace: request.replace,
@@ -25,15 +26,18 @@ impl AdminService {
                 results: self.replica.lock().machine.try_import(&import),
             });
         }
+
         let results = match self.propose(Command::ImportLeases(import)).await? {
             Outcome::Imported(results) => results,
             other => return Err(errors::unexpected(&other)),
         };
+
         let imported = results
             .iter()
             .filter(|result| result.change() == ImportChange::Taken)
             .count();
         tracing::info!(event = "leases_imported", "{imported} leases imported {by}");
+
         // Record an event only for the last batch, so that a large import does not flood the journal.
         if results.len() < HOSTS_PER_COMMAND {
             let what = if request.replace {

@@ -22,6 +22,9 @@ pub(super) fn displaced<'a>(
 ) -> impl Iterator<Item = (&'a Host, String)> {
     let reservations = |host: &'a Host| host.fixed.iter().map(move |prefix| (*prefix, host));
     let new: BTreeMap<_, _> = new.flat_map(reservations).collect();
+
+    // A new reservation ends the pool leases that it overlaps, unless the lease is exactly its own
+    // client's.
     let added = new
         .clone()
         .into_iter()
@@ -31,6 +34,8 @@ pub(super) fn displaced<'a>(
             .filter(move |lease| lease.prefix != prefix || !is_client_of(machine, &host.key, lease))
             .map(move |lease| (host, lease))
     });
+
+    // A fixed lease ends unless its address stays reserved for the same client.
     let fixed = old
         .flat_map(reservations)
         .filter_map(move |(prefix, host)| {
@@ -40,6 +45,7 @@ pub(super) fn displaced<'a>(
                 .is_some_and(|new| new.key == host.key || is_client_of(machine, &new.key, &lease));
             (!stays).then_some((host, lease))
         });
+
     fixed
         .chain(from_pools)
         .filter(|(_, lease)| lease.state == LeaseState::Active)
@@ -96,6 +102,7 @@ pub(super) fn is_client_of(machine: &Machine, key: &HostKey, lease: &Lease) -> b
         duid,
         ..,
     ] = key.fields();
+
     let client = Identifiers::of_lease(lease);
     let pseudo_duid = pseudo_duid_of(machine, lease).filter(|pseudo| pseudo == duid);
     let identifiers: [(&[u8], &[u8]); 4] = [
@@ -109,6 +116,7 @@ pub(super) fn is_client_of(machine: &Machine, key: &HostKey, lease: &Lease) -> b
         (remote_id, &path.remote_id),
         (subscriber_id, &path.subscriber_id),
     ];
+
     identifiers
         .iter()
         .all(|(wanted, found)| wanted.is_empty() || wanted == found)

@@ -24,6 +24,7 @@ impl AdminService {
         let address = convert::address(&request.address, "address")
             .map_err(|error| Status::invalid_argument(error.to_string()))?;
         self.ensure_current(request.stale).await?;
+
         let replica = self.replica.lock();
         let _records = replica.keep_records()?;
         let lease = lease_covering(&replica.machine, address).ok_or_else(|| {
@@ -67,6 +68,7 @@ pub(super) fn stream(
         if scan.is_finished() {
             return None;
         }
+
         let mut chunk = Vec::new();
         {
             let replica = replica.lock();

@@ -65,6 +65,8 @@ pub(super) fn check_network(machine: &Machine, new: &Network) -> Vec<String> {
     let Some(old) = machine.network() else {
         return Vec::new();
     };
+
+    // Only the links whose `identify_by` is new or changed are checked.
     let mut changed = BTreeMap::new();
     for link in &new.links {
         if let Some(setting) = &link.identify_by
@@ -75,6 +77,7 @@ pub(super) fn check_network(machine: &Machine, new: &Network) -> Vec<String> {
             changed.insert(before.id, (&link.name, setting));
         }
     }
+
     let mut clients = Clients::new();
     if !changed.is_empty() {
         for lease in active_leases(machine) {
@@ -87,6 +90,7 @@ pub(super) fn check_network(machine: &Machine, new: &Network) -> Vec<String> {
         }
     }
     clients.retain(|_, clients| clients.len() > 1);
+
     let mut reasons = Vec::new();
     for ((link, line), clients) in clients.iter().take(SHOWN_MAX) {
         reasons.push(format!(
@@ -101,6 +105,7 @@ pub(super) fn check_network(machine: &Machine, new: &Network) -> Vec<String> {
             clients.len()
         ));
     }
+
     let hosts: Vec<&Host> = new.hosts.iter().map(Arc::as_ref).collect();
     for (at, reason) in check_hosts(machine, &hosts).into_iter().take(SHOWN_MAX) {
         reasons.push(format!("host `{}`: {reason}", hosts[at].name));
@@ -126,6 +131,7 @@ pub(super) fn check_hosts(machine: &Machine, hosts: &[&Host]) -> BTreeMap<usize,
             }
         }
     }
+
     let mut clients = BTreeMap::<usize, Clients>::new();
     if let Some(network) = machine.network()
         && !changed.is_empty()
@@ -148,6 +154,7 @@ pub(super) fn check_hosts(machine: &Machine, hosts: &[&Host]) -> BTreeMap<usize,
             }
         }
     }
+
     let mut reasons = BTreeMap::new();
     for (at, lines) in clients {
         if let Some(((_, line), clients)) = lines.iter().find(|(_, clients)| clients.len() > 1) {

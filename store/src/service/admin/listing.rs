@@ -41,8 +41,10 @@ pub(super) async fn collect(
 ) -> Result<List, Status> {
     let mut scan = Scan::new(Filter::of(selection, &replica.lock().machine)?);
     let limit = scan.filter.limit;
+
     let _guard = TrackingGuard(replica);
     replica.lock().changed_leases = Some(BTreeSet::new());
+
     let mut leases = Vec::new();
     loop {
         {
@@ -57,6 +59,7 @@ pub(super) async fn collect(
         }
         tokio::task::yield_now().await;
     }
+
     let (changed, mut list) = {
         let mut replica = replica.lock();
         let changed = replica.changed_leases.take().ok_or_else(|| {
@@ -77,6 +80,7 @@ pub(super) async fn collect(
                 reread.push(machine.share(lease));
             }
         }
+
         let (cluster_time_ms, unix_ms) = view::now(&replica);
         let list = List {
             leases: reread,
@@ -86,6 +90,7 @@ pub(super) async fn collect(
         };
         (changed, list)
     };
+
     if !changed.is_empty() {
         leases.retain(|lease| !changed.contains(&lease.prefix()));
         leases.append(&mut list.leases);

@@ -123,40 +123,40 @@ pub(super) fn displaced_answers<'a>(
     machine: &'a Machine,
     new: &'a Network,
 ) -> impl Iterator<Item = (&'a Host, String)> {
-    let loss = move |host: &Host| {
-        let old_link = machine.network()?.link_named(host.key.link())?;
-        let Some(link) = new
-            .link_named(&old_link.name)
-            .filter(|link| link.lookup.is_some())
-        else {
-            return Some(
-                lease_loss::displaced(machine, [host].into_iter(), [].into_iter())
-                    .next()?
-                    .1,
-            );
-        };
-
-        for name in &host.settings().classes {
-            if new.classes.iter().all(|class| class.name != *name) {
-                return Some(format!(
-                    "the answer would become invalid, because it uses class `{name}`"
-                ));
-            }
-        }
-
-        if link.prefixes == old_link.prefixes {
-            return None;
-        }
-        let error = host
-            .fixed
-            .iter()
-            .find_map(|prefix| new.reservation_error(Some(link), *prefix))?;
-        Some(format!("the answer would become invalid: {error}"))
-    };
-
     let answers =
         answer::after(machine, answer::NAME_PREFIX).filter(|host| host.answer().is_some());
-    answers.filter_map(move |host| Some((&**host, loss(host)?)))
+    answers.filter_map(move |host| Some((&**host, loss_of_answer(machine, new, host)?)))
+}
+
+/// What a new network costs the client of one answer, if anything.
+fn loss_of_answer(machine: &Machine, new: &Network, host: &Host) -> Option<String> {
+    let old_link = machine.network()?.link_named(host.key.link())?;
+    let Some(link) = new
+        .link_named(&old_link.name)
+        .filter(|link| link.lookup.is_some())
+    else {
+        // The answer is removed together with its link or the link's lookup.
+        let (_, loss) =
+            lease_loss::displaced(machine, [host].into_iter(), [].into_iter()).next()?;
+        return Some(loss);
+    };
+
+    for name in &host.settings().classes {
+        if new.classes.iter().all(|class| class.name != *name) {
+            return Some(format!(
+                "the answer would become invalid, because it uses class `{name}`"
+            ));
+        }
+    }
+
+    if link.prefixes == old_link.prefixes {
+        return None;
+    }
+    let error = host
+        .fixed
+        .iter()
+        .find_map(|prefix| new.reservation_error(Some(link), *prefix))?;
+    Some(format!("the answer would become invalid: {error}"))
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -181,6 +181,22 @@ fn accepts_reconfigure(lease: &Lease) -> bool {
 }
 
 impl Client {
+    /// Tells the client apart from others that match the same text.
+    fn describe(&self) -> String {
+        let link = &self.link;
+        match (&self.answer, Duid::new(&self.duid)) {
+            (Some((host, query)), _) => {
+                format!(
+                    "{} for {} on link {link}",
+                    host.name,
+                    describe_client(query)
+                )
+            }
+            (None, Ok(duid)) => format!("{duid} on link {link}"),
+            (None, Err(_)) => format!("a client on link {link}"),
+        }
+    }
+
     fn of_answer(machine: &Machine, host: &Arc<Host>) -> Option<Self> {
         let network = machine.network()?;
         let (query, keys) = answer::query_of(network, host)?;
@@ -333,20 +349,7 @@ impl AdminService {
         }
 
         if clients.len() > 1 || matches.more {
-            let described =
-                clients
-                    .values()
-                    .map(|client| match (&client.answer, Duid::new(&client.duid)) {
-                        (None, Ok(duid)) => format!("{duid} on link {}", client.link),
-                        (Some((host, query)), _) => format!(
-                            "{} for {} on link {}",
-                            host.name,
-                            describe_client(query),
-                            client.link
-                        ),
-                        (None, Err(_)) => format!("a client on link {}", client.link),
-                    });
-            let described = Vec::from_iter(described);
+            let described = Vec::from_iter(clients.values().map(Client::describe));
             let described =
                 errors::name_list(&Vec::from_iter(described.iter().map(String::as_str)));
             return Err(Status::failed_precondition(format!(

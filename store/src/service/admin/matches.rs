@@ -28,13 +28,12 @@ pub(super) struct Matches<'r> {
 
 impl<'r> Matches<'r> {
     pub(super) fn new(replica: &'r SharedReplica, limit: usize) -> Self {
-        let (leases, registrations, hosts) = Default::default();
         Self {
             replica,
             limit,
-            leases,
-            registrations,
-            hosts,
+            leases: BTreeMap::new(),
+            registrations: BTreeMap::new(),
+            hosts: BTreeMap::new(),
             more: false,
         }
     }
@@ -87,6 +86,7 @@ impl<'r> Matches<'r> {
     pub(super) fn add_overlapping(&mut self, prefix: Prefix) {
         let machine = &self.replica.lock().machine;
         let hit = Match::exact(Field::Address);
+
         let inside = leases_above(machine, Some(prefix)).take_while(|(at, _)| prefix.overlaps(*at));
         let inside = inside.take(SCAN_LIMIT).filter_map(|(_, lease)| lease);
         self.add_all(
@@ -96,9 +96,11 @@ impl<'r> Matches<'r> {
                 .chain(inside)
                 .map(Record::Lease),
         );
+
         let registered = machine.registrations_above(prefix.bits().checked_sub(1));
         let registered = registered.take_while(|record| record.address <= prefix.last_bits());
         self.add_all(hit, registered.cloned().map(Record::Registration));
+
         self.add_all(hit, hosts_at(machine, prefix));
     }
 
@@ -114,6 +116,7 @@ impl<'r> Matches<'r> {
         else {
             return false;
         };
+
         let id = link_term(link.id);
         let hit = Match::exact(Field::Link);
         let terms = [id.as_slice(), link.name.as_bytes()];
@@ -124,6 +127,7 @@ impl<'r> Matches<'r> {
                 .then_some(hit)
         })
         .await;
+
         let machine = &self.replica.lock().machine;
         self.add_all(
             hit,
@@ -180,6 +184,7 @@ impl<'r> Matches<'r> {
                 needles.extend(client_needles(host));
             }
         }
+
         needles.truncate(HOST_LOOKUPS_MAX);
         for needle in &needles {
             let is_client = |record: &Record| {
@@ -219,7 +224,14 @@ impl<'r> Matches<'r> {
     /// Returns false if the record exceeds the limit. A record keeps its first match.
     fn add(&mut self, hit: Match, record: Record) -> bool {
         fn insert<K: Ord, V>(map: &mut BTreeMap<K, V>, key: K, value: V, limit: usize) -> bool {
-            map.contains_key(&key) || map.len() < limit && map.insert(key, value).is_none()
+            if map.contains_key(&key) {
+                return true;
+            }
+            if map.len() >= limit {
+                return false;
+            }
+            map.insert(key, value);
+            true
         }
 
         let value = (hit, record.clone());

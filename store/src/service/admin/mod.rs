@@ -47,13 +47,14 @@ use std::time::Duration;
 
 use leasehold_proto_grpc::identity::{Role, require_role};
 use leasehold_proto_grpc::unavailable::Unavailable;
-use leasehold_store_core::machine::{Command, FORMAT_VERSION, Machine, Outcome};
+use leasehold_store_core::machine::{Command, Machine, Outcome};
 use leasehold_store_raft::{NodeMetrics, NodeRole, RaftNode, ReadError};
 use tokio::sync::{Semaphore, mpsc, oneshot};
 use tonic::{Request, Status};
 
 use super::audit::AuditedCall;
 use super::redirect::not_leader;
+use crate::log_format;
 use crate::proposal::AdminCommand;
 use crate::replica::{RecordsGuard, Replica, SharedReplica};
 
@@ -142,6 +143,7 @@ impl AdminService {
         let sent = self.commands.send(AdminCommand { command, reply }).await;
         let stopping = || errors::stopped("shutdown requested");
         sent.map_err(|_| stopping())?;
+
         match tokio::time::timeout(QUORUM_TIMEOUT, outcome).await {
             Ok(Ok(Ok(outcome))) => Ok(outcome),
             Ok(Ok(Err(error))) => Err(errors::not_committed(&error, &self.node.metrics_now())),
@@ -160,7 +162,7 @@ impl AdminService {
 
     /// Leader only: the store nodes that keep the log from switching to the current format.
     fn older_members(&self, machine: &Machine) -> Vec<String> {
-        if machine.format() == FORMAT_VERSION {
+        if log_format::is_current(machine.format()) {
             Vec::new()
         } else {
             self.node.older_members()

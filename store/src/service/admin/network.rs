@@ -18,11 +18,11 @@ use prost::Message;
 use tonic::Status;
 
 use super::hosts::{
-    FORMAT_NETWORK_FIELDS, needs_format_5, require_format_5, require_frontend_level,
-    require_known_functions,
+    needs_format_5, require_format_5, require_frontend_level, require_known_functions,
 };
 use super::{AdminService, errors, lease_loss, lines, lookups, warnings};
 use crate::clock;
+use crate::log_format::FORMAT_NETWORK_FIELDS;
 
 /// Maximum length of an operator's note, in bytes.
 const NOTE_LEN_MAX: usize = 1000;

@@ -35,6 +35,7 @@ impl AdminService {
     ) -> Result<v1::SkipRecoveryAnswer, Status> {
         self.prepare_write().await?;
         self.require_format(FORMAT_RECOVERY)?;
+
         match self.propose(Command::SkipRecovery).await? {
             Outcome::RecoverySkipped => {
                 self.replica
@@ -62,8 +63,11 @@ impl AdminService {
         if !opens && !vouches {
             return Err(Status::invalid_argument("the request has no override"));
         }
+
         self.prepare_write().await?;
         self.require_format(FORMAT_POOL_WAITS)?;
+
+        // Each command handles part of the work, and its outcome says where the next one continues.
         let mut next = vouches.then_some(Vouch {
             same_network,
             trust_renewals,
@@ -73,11 +77,13 @@ impl AdminService {
             let after = self.propose_override(Command::Vouch(vouch)).await?;
             next = after.map(|_| Vouch { after, ..vouch });
         }
+
         // Last, so that a refused request opens no pool.
         if opens {
             self.propose_override(Command::OpenPools(v1::OpenPools { names, unused }))
                 .await?;
         }
+
         let reason = format!("{} {by}", subject(request));
         self.replica
             .lock()

@@ -36,6 +36,7 @@ impl AdminService {
             let (id, list, from) = cached?;
             (Some(id), list, from)
         };
+
         let size = if request.page_size == 0 {
             PAGE_DEFAULT
         } else {
@@ -69,6 +70,7 @@ impl AdminService {
         } else if let Some(id) = id {
             self.lists.mark_read(id);
         }
+
         Ok(v1::PageLeasesAnswer {
             leases,
             revision,

@@ -25,6 +25,7 @@ pub(super) fn reachable(replica: &Replica, mut nodes: Processes, own: &str) -> V
     if let Some(own) = nodes.get_mut(own) {
         own.unix_ms = unix_ms();
     }
+
     let with_role = |role: Role, processes: Processes| {
         processes.into_iter().map(move |(name, info)| HeardProcess {
             role: role.to_string(),
@@ -48,6 +49,7 @@ pub(super) fn warnings(replica: &Replica, nodes: &Processes) -> Vec<Warning> {
             text: format!("{name}: {}", p.text),
         })
     });
+
     let mixed = mixed_releases(nodes, &frontends)
         .map(|text| Warning::new(WarningCode::UpgradeIncomplete, text));
     problems.chain(mixed).collect()
@@ -60,6 +62,7 @@ fn mixed_releases(nodes: &Processes, frontends: &Processes) -> Option<String> {
         .chain(frontends.values())
         .map(|process| &process.version);
     let newest = versions.max_by_key(|version| release_order(version))?;
+
     let behind = |processes: &Processes| {
         let older = processes
             .iter()
@@ -69,6 +72,7 @@ fn mixed_releases(nodes: &Processes, frontends: &Processes) -> Option<String> {
             .collect::<Vec<_>>()
     };
     let join = |names: &[String]| name_list(&names.iter().map(String::as_str).collect::<Vec<_>>());
+
     let old_nodes = behind(nodes);
     let old_frontends = behind(frontends);
     if old_nodes.is_empty() {
@@ -80,6 +84,7 @@ fn mixed_releases(nodes: &Processes, frontends: &Processes) -> Option<String> {
         };
         return (!old_frontends.is_empty()).then(next);
     }
+
     let advice = if old_frontends.len() < frontends.len() {
         "A frontend is newer than these nodes and may be rejected: upgrade the nodes before any other \
          frontend"

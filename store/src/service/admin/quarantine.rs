@@ -24,6 +24,7 @@ impl AdminService {
             .map_err(|e| Status::invalid_argument(e.to_string()))?;
         self.require_leader(errors::no_quorum).await?;
         self.require_format(FORMAT_SECOND)?;
+
         let request = {
             let machine = &self.replica.lock().machine;
             let Some(lease) = lease_covering(machine, bits) else {
@@ -39,6 +40,7 @@ impl AdminService {
                     lease.prefix
                 )));
             };
+
             let pool_default = QuarantineAction::Hold(view::millis(pool.decline_quarantine));
             let action = if action == QuarantineAction::Hold(0) {
                 pool_default
@@ -51,6 +53,7 @@ impl AdminService {
                 action,
             }
         };
+
         let prefix = request.prefix;
         let action = request.action;
         let outcome = self.propose(Command::Quarantine(request)).await?;
@@ -81,6 +84,7 @@ impl AdminService {
             }
             (other, _) => return Err(errors::unexpected(&other)),
         };
+
         replica.record_event(&prefix.to_string(), &what, by, false);
         match replica.machine.lease(prefix) {
             Some(lease) => Ok(view::lease(&replica, &lease)),

@@ -20,12 +20,14 @@ impl AdminService {
         if has_secret || !network.links.iter().any(|link| link.reconfigure) {
             return Ok(());
         }
+
         let mut bytes = [0; ReconfigureSecret::LEN];
         getrandom::fill(&mut bytes).map_err(|error| {
             Status::unavailable(format!(
                 "cannot get random numbers for Reconfigure keys: {error}"
             ))
         })?;
+
         match self
             .propose(Command::InitSecret(ReconfigureSecret::new(bytes)))
             .await?
@@ -45,8 +47,10 @@ impl AdminService {
                 "the message type must be renew, rebind or information-request",
             )
         })?;
+
         self.require_leader(errors::no_quorum).await?;
         let (target, subject) = self.resolve_target(request)?;
+
         let mut filter = v1::ListLeasesRequest {
             state: v1::LeaseState::Active.into(),
             ..Default::default()
@@ -59,6 +63,7 @@ impl AdminService {
         }
         let filter = Filter::of(&filter, &self.replica.lock().machine)?;
         let leases = leases::count_reconfigurable(&self.replica, filter).await;
+
         match self
             .propose(Command::Reconfigure { target, message })
             .await?

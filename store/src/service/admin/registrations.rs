@@ -54,6 +54,7 @@ pub(super) fn page(replica: &Replica, filter: &Filter) -> v1::ListRegistrationsA
         clock: replica.wall_clock.readings().to_vec(),
         ..Default::default()
     };
+
     let mut last = None;
     for (scanned, registration) in replica
         .machine
@@ -66,6 +67,7 @@ pub(super) fn page(replica: &Replica, filter: &Filter) -> v1::ListRegistrationsA
                 .unwrap_or_default();
             break;
         }
+
         last = Some(registration.address);
         if filter.matches(registration) {
             response.registrations.push(info(replica, registration));

@@ -27,6 +27,7 @@ pub(super) fn waits(
 ) -> Result<v1::ListReservationWaitsAnswer, Status> {
     check_size(request.among.len(), request)?;
     let machine = &replica.machine;
+
     let mut among: Vec<Prefix> = request.among.iter().map(prefix).collect::<Result<_, _>>()?;
     let mut next = None;
     if among.is_empty() {
@@ -39,6 +40,7 @@ pub(super) fn waits(
         );
         next = among.get(HOSTS_PER_COMMAND - 1).map(|last| (*last).into());
     }
+
     let waiting = among.into_iter().filter(|at| is_pending(machine, *at));
     let waits = waiting
         .filter_map(|at| Some(wait_info(replica, machine.reservation(at)?)))
@@ -51,14 +53,22 @@ pub(super) fn is_pending(machine: &Machine, prefix: Prefix) -> bool {
     if !machine.is_reservation_waiting(prefix) {
         return false;
     }
+
     let holder = machine
         .reservation(prefix)
         .and_then(|reservation| holder(machine, reservation));
-    !holder.is_some_and(|(_, is_host)| is_host) || machine.contender_for(prefix).is_some()
+    !holder.is_some_and(|holder| holder.is_host) || machine.contender_for(prefix).is_some()
 }
 
-/// The only client that may be served during the wait, and whether it is known to be the host.
-fn holder<'r>(machine: &Machine, reservation: &'r Reservation) -> Option<(&'r Duid, bool)> {
+/// The only client that may be served while a reservation waits.
+#[derive(Clone, Copy)]
+struct Holder<'r> {
+    duid: &'r Duid,
+    /// Whether the client is known to be the host.
+    is_host: bool,
+}
+
+fn holder<'r>(machine: &Machine, reservation: &'r Reservation) -> Option<Holder<'r>> {
     let (Access::Only(duid), Some(key)) = (&reservation.access, &reservation.host) else {
         return None;
     };
@@ -88,7 +98,11 @@ fn holder<'r>(machine: &Machine, reservation: &'r Reservation) -> Option<(&'r Du
     if is_host.is_none() && is_served {
         is_host = Some(true);
     }
-    (is_host != Some(false)).then_some((duid, is_host.is_some()))
+
+    (is_host != Some(false)).then_some(Holder {
+        duid,
+        is_host: is_host.is_some(),
+    })
 }
 
 pub(super) fn host_state(machine: &Machine, host: &Host) -> v1::HostState {
@@ -101,6 +115,7 @@ pub(super) fn host_state(machine: &Machine, host: &Host) -> v1::HostState {
             .or_else(|| machine.lease(*prefix))
             .is_some_and(|lease| lease.state == LeaseState::Active)
     };
+
     if host.fixed.iter().any(|prefix| is_pending(machine, *prefix)) {
         v1::HostState::Waiting
     } else if host.fixed.iter().any(is_leased) {
@@ -114,6 +129,7 @@ fn wait_info(replica: &Replica, reservation: &Reservation) -> v1::WaitInfo {
     let mut obstacles: Vec<_> = replica.machine.obstacles_of(reservation.prefix).collect();
     obstacles.sort_by_key(|(_, until)| Reverse(*until));
     obstacles.dedup();
+
     let info = |(obstacle, until): (Obstacle<'_>, ClusterTime)| {
         let (kind, who, heard) = match obstacle {
             Obstacle::Restore => ("restore", String::new(), false),
@@ -137,15 +153,16 @@ fn wait_info(replica: &Replica, reservation: &Reservation) -> v1::WaitInfo {
             at_most_ms,
         }
     };
+
     let owner = holder(&replica.machine, reservation);
     let contender = replica.machine.contender_for(reservation.prefix);
     v1::WaitInfo {
         prefix: Some(reservation.prefix.into()),
         host: host_name(&replica.machine, reservation),
         holder_duid: owner
-            .map(|(duid, _)| duid.as_bytes().to_vec())
+            .map(|holder| holder.duid.as_bytes().to_vec())
             .unwrap_or_default(),
-        holder_is_host: owner.is_some_and(|(_, is_host)| is_host),
+        holder_is_host: owner.is_some_and(|holder| holder.is_host),
         contender_duid: contender
             .map(|duid| duid.as_bytes().to_vec())
             .unwrap_or_default(),
@@ -182,6 +199,7 @@ pub(super) async fn count(replica: &SharedReplica) -> Counts {
                 );
             }
         }
+
         if after.is_none() {
             return counts;
         }

@@ -18,6 +18,7 @@ pub(super) fn list(machine: &Machine, link: &str) -> Result<v1::ListSamplesAnswe
             keys.insert(configured_name(&pool.name), pool_key(&pool.name));
         }
     }
+
     let mut samples = Vec::new();
     for row in machine.samples() {
         let usage = |(name, key): (&&str, &u64)| v1::PoolSample {

@@ -49,6 +49,7 @@ impl Scan {
         len: usize,
         mut visit: impl FnMut(Arc<Lease>),
     ) {
+        // Skip the blocks that the search index rules out.
         if let Some(term) = self.filter.term() {
             let after = RecordKey::Lease(self.after.unwrap_or(Prefix::address(0)));
             let Some(RecordKey::Lease(after)) = replica.search_index.skip(after, &[term]) else {
@@ -57,6 +58,7 @@ impl Scan {
             };
             self.after = Some(after);
         }
+
         let mut scanned = 0;
         for (prefix, lease) in leases_above(&replica.machine, self.after).take(len) {
             scanned += 1;
@@ -116,6 +118,7 @@ impl Filter {
             .transpose()?;
         let after = request.after.as_ref().map(convert::prefix).transpose();
         let after = after.map_err(|error| Status::invalid_argument(error.to_string()))?;
+
         Ok(Self {
             link,
             pool,
@@ -166,6 +169,7 @@ pub(super) fn link_filter(machine: &Machine, name: &str) -> Result<Option<LinkId
     if name.is_empty() {
         return Ok(None);
     }
+
     let network = machine.network();
     match network.and_then(|network| {
         network

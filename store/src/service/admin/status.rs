@@ -20,11 +20,13 @@ pub(crate) fn health(
 ) -> v1::StatusAnswer {
     let warnings = warnings::all(replica, metrics, &nodes, older);
     let held = replica.machine.held_pools();
+
     // Without a network, any pool that is added would wait.
     let held_until = match replica.machine.network() {
         Some(_) => held.values().copied().max().unwrap_or_default(),
         None => replica.machine.grants_held_until(),
     };
+
     let held_pool = |(name, until): (&str, ClusterTime)| v1::HeldPool {
         name: name.to_owned(),
         until_ms: until.as_millis(),
@@ -60,6 +62,7 @@ impl AdminService {
         let reserved = reservations::count(&self.replica).await;
         let metrics = self.node.metrics_now();
         let processes = self.node.processes();
+
         let mut replica = self.replica.lock();
         replica.refresh_states();
         let (cluster, incarnation) = replica.machine.cluster().unwrap_or((&self.cluster, 0));
@@ -111,6 +114,7 @@ impl AdminService {
         {
             return Err(not_leader(leader));
         }
+
         // A node that is joining knows no leader yet, and little about the other nodes.
         let is_member = metrics
             .members
@@ -119,6 +123,7 @@ impl AdminService {
         if metrics.leader.is_none() && !is_member && !stale {
             return Err(errors::joining());
         }
+
         Ok(v1::ListStoreNodesAnswer {
             nodes: view::store_nodes(&metrics, &self.node.processes()),
         })

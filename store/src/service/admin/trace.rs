@@ -33,6 +33,7 @@ impl AdminService {
             .ok_or_else(|| Status::invalid_argument("specify the client to trace"))?;
         let client =
             TracedClient::try_from(client).map_err(|e| Status::invalid_argument(e.to_string()))?;
+
         let duration = Duration::from_millis(request.span_ms);
         if duration.is_zero() || duration > DURATION_MAX {
             let hours = DURATION_MAX.as_secs() / 3600;
@@ -40,6 +41,7 @@ impl AdminService {
                 "the trace duration must be greater than 0 and at most {hours} h"
             )));
         }
+
         self.require_leader(errors::no_quorum).await?;
         let until = Instant::now() + duration;
         let (id, responses) = self
@@ -55,6 +57,7 @@ impl AdminService {
                 },
                 TraceRefusal::TooMany => Status::resource_exhausted(refusal.to_string()),
             })?;
+
         tracing::info!(event = "trace_begun", trace = id.0, %by, "client trace started");
         Ok(ActiveTrace {
             replica: Arc::clone(&self.replica),

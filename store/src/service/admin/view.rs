@@ -38,18 +38,21 @@ pub(crate) fn lease(replica: &Replica, lease: &Lease) -> v1::LeaseInfo {
     let machine = &replica.machine;
     let link = machine.network().and_then(|n| n.link(lease.binding.link));
     let fixed = lease.pool == PoolId(0);
+
     // A lease from before `since` was promised to the reservation's previous host.
     let reservation = machine.reservation(lease.prefix);
     let is_hosts = fixed && reservation.is_some_and(|r| lease.created >= r.since);
     let reserved_for = reservation
         .map(|r| host_name(machine, r))
         .unwrap_or_default();
+
     let is_quarantined = !fixed && lease.state == LeaseState::Abandoned;
     let quarantine = if is_quarantined {
         machine.quarantine_until(lease.prefix)
     } else {
         None
     };
+
     let (cluster_time_ms, unix_ms) = now(replica);
     let times = [
         lease.state_since,
@@ -137,8 +140,10 @@ pub(crate) fn relationships(replica: &Replica) -> Vec<v1::RelationshipStatus> {
 /// All retained sessions, sorted by name and epoch, followed by the configured frontends that never had one.
 pub(crate) fn frontends(replica: &Replica) -> Vec<v1::FrontendInfo> {
     let liveness: BTreeMap<FrontendId, bool> = replica.manager.liveness().collect();
+
     let mut sessions: Vec<SessionView> = replica.machine.sessions().collect();
     sessions.sort_by(|a, b| (&a.frontend, a.epoch).cmp(&(&b.frontend, b.epoch)));
+
     let mut frontends: Vec<v1::FrontendInfo> = sessions
         .iter()
         .map(|s| {
@@ -151,11 +156,13 @@ pub(crate) fn frontends(replica: &Replica) -> Vec<v1::FrontendInfo> {
             } else {
                 None
             };
+
             let interfaces = |is_wanted: fn(&&InterfaceHealth) -> bool| {
                 let all = heartbeat.iter().flat_map(|h| h.interfaces.iter());
                 let listed = all.filter(is_wanted).take(INTERFACES_LISTED);
                 listed.map(|interface| interface.name.clone()).collect()
             };
+
             v1::FrontendInfo {
                 client_interfaces: interfaces(|i| !i.link.is_empty()),
                 relay_interfaces: interfaces(|i| i.link.is_empty() || i.open_to_clients),
@@ -189,6 +196,7 @@ pub(crate) fn frontends(replica: &Replica) -> Vec<v1::FrontendInfo> {
             }
         })
         .collect();
+
     for (frontend, _) in liveness {
         if sessions.iter().all(|s| s.frontend != frontend) {
             frontends.push(v1::FrontendInfo {
@@ -237,6 +245,7 @@ pub(super) fn range(replica: &Replica, range: &RangeView, wanted: &str) -> Optio
     if !wanted.is_empty() && !matches_pool(&pool.name, wanted) {
         return None;
     }
+
     let (first, last) = pool.geometry.slots_of(range.range.index)?;
     let bytes = |slot| pool.geometry.prefix_at(slot).bits().to_be_bytes().to_vec();
     let (epoch, frontend) = match &range.owner {
@@ -248,6 +257,7 @@ pub(super) fn range(replica: &Replica, range: &RangeView, wanted: &str) -> Optio
         RangeStatus::Closed => "closed",
         RangeStatus::Free => "free",
     };
+
     Some(v1::RangeInfo {
         pool: pool.name.clone(),
         slice: range.range.index,
@@ -277,6 +287,11 @@ pub(crate) fn store_nodes(metrics: &NodeMetrics, processes: &Processes) -> Vec<v
     members.sort_by(|a, b| (&a.node.name, a.raft_id).cmp(&(&b.node.name, b.raft_id)));
     let info = members.into_iter().map(|member| {
         let own = member.raft_id == metrics.raft_id;
+        let matched = if own {
+            metrics.last_log
+        } else {
+            member.matched
+        };
         let role = if metrics.leader_id == Some(member.raft_id) {
             "leader"
         } else if own && metrics.role == NodeRole::Candidate {
@@ -286,17 +301,13 @@ pub(crate) fn store_nodes(metrics: &NodeMetrics, processes: &Processes) -> Vec<v
         } else {
             "learner"
         };
+
         v1::StoreNodeInfo {
             name: member.node.name.clone(),
             address: member.node.address.clone(),
             raft_id: member.raft_id,
             role: role.to_owned(),
-            matched_index: if own {
-                metrics.last_log
-            } else {
-                member.matched
-            }
-            .unwrap_or(0),
+            matched_index: matched.unwrap_or(0),
             reachable: is_reachable(metrics, member),
             version: processes
                 .get(&member.node.name)

@@ -97,6 +97,7 @@ fn events_after(replica: &Replica, after: u64) -> Result<v1::EventPiece, Status>
             .next()
             .map_or(0, |(next, _)| next)
     };
+    // Fail if the caller's last event is missing from the journal, unless it was the one just before the oldest.
     // Numbers jump at a restore, and those in between belong to the old cluster.
     if after > 0 && next(after - 1) > after && next(0) - 1 != after {
         return Err(match next(0) {

@@ -31,6 +31,7 @@ impl CredentialsService {
                 "`uses` and `certificate_secs` apply only to join tokens: omit them",
             ));
         }
+
         let info = v1::TokenInfo {
             role: args.role.clone(),
             name: args.name.clone(),
@@ -59,11 +60,13 @@ impl CredentialsService {
                 "only an API token can open a session",
             ));
         };
+
         let ttl_secs = match ttl_secs {
             0 => SESSION_SECS_MAX,
             1..=SESSION_SECS_MAX => ttl_secs,
             _ => return Err(invalid("a session can last at most 8 hours")),
         };
+
         let info = v1::TokenInfo {
             role: identity.role().to_string(),
             name: identity.name().to_owned(),
@@ -82,9 +85,11 @@ impl CredentialsService {
         parent: &str,
     ) -> Result<v1::CreateTokenAnswer, Status> {
         self.admin.prepare_write().await?;
+
         let mut secret = [0; 32];
         getrandom::fill(&mut secret).map_err(|error| Status::internal(error.to_string()))?;
         let hash = sha256(&secret);
+
         let info = Some(v1::TokenInfo {
             id: id_of(&hash),
             api: true,
@@ -95,6 +100,7 @@ impl CredentialsService {
             info: info.clone(),
             parent: parent.to_owned(),
         };
+
         self.commit(Change::CreateToken(row)).await?;
         Ok(v1::CreateTokenAnswer {
             token: api_token(&secret),

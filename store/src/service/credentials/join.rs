@@ -85,30 +85,7 @@ impl CredentialsService {
 
         if role == Role::Store {
             holder.address = members::node(name, &request.address)?.address;
-            // Joining would revoke that node's certificate, which can cost the quorum.
-            let members = self.admin.node.metrics_now().members;
-            let mut running = members
-                .iter()
-                .filter(|m| m.is_reachable() || m.node.name == self.admin.name);
-            if let Some(other) =
-                running.find(|m| m.node.name == name && m.node.address != holder.address)
-            {
-                return Err(invalid(format!(
-                    "{name} is running at {}; stop it first, or add a node with a token that has no name",
-                    other.node.address
-                )));
-            }
-
-            if let Some(other) = self
-                .members()
-                .iter()
-                .find(|m| m.address == holder.address && m.name != name)
-            {
-                return Err(invalid(format!(
-                    "{0} is the address of {1}; to replace that node, use a token created with `--name {1}`",
-                    other.address, other.name
-                )));
-            }
+            self.check_store_node(name, &holder.address)?;
         }
 
         let viewer = if role.is_node() && !request.viewer_csr.is_empty() {
@@ -135,13 +112,10 @@ impl CredentialsService {
             .machine
             .joined(role.as_str(), name)
             .cloned();
-        let stored = stored.filter(|stored| stored.key_hash == holder.key_hash);
-        let origin = Origin::of_key(
-            &key,
-            stored
-                .ok_or_else(|| refused(CredentialRefusal::Used))?
-                .since_unix_secs,
-        );
+        let stored = stored
+            .filter(|stored| stored.key_hash == holder.key_hash)
+            .ok_or_else(|| refused(CredentialRefusal::Used))?;
+        let origin = Origin::of_key(&key, stored.since_unix_secs);
 
         if role == Role::Frontend {
             // The token is used up, so the caller must keep its key and retry.
@@ -183,6 +157,33 @@ impl CredentialsService {
             },
             cluster_files: Some(cluster_files),
         })
+    }
+
+    /// Refuses a store node whose name or address belongs to another member.
+    fn check_store_node(&self, name: &str, address: &str) -> Result<(), Status> {
+        // Joining would revoke that node's certificate, which can cost the quorum.
+        let members = self.admin.node.metrics_now().members;
+        let mut running = members
+            .iter()
+            .filter(|m| m.is_reachable() || m.node.name == self.admin.name);
+        if let Some(other) = running.find(|m| m.node.name == name && m.node.address != address) {
+            return Err(invalid(format!(
+                "{name} is running at {}; stop it first, or add a node with a token that has no name",
+                other.node.address
+            )));
+        }
+
+        if let Some(other) = self
+            .members()
+            .iter()
+            .find(|m| m.address == address && m.name != name)
+        {
+            return Err(invalid(format!(
+                "{0} is the address of {1}; to replace that node, use a token created with `--name {1}`",
+                other.address, other.name
+            )));
+        }
+        Ok(())
     }
 
     /// The identity and certificate lifetime that a token grants.

@@ -13,6 +13,26 @@ const TTL_SECS: RangeInclusive<u32> = 1..=365 * 86_400;
 const USES: RangeInclusive<u32> = 1..=1000;
 const CERTIFICATE_SECS: RangeInclusive<u32> = 2..=3650 * 86_400;
 
+fn check_limits(args: &v1::CreateTokenRequest) -> Result<(), Status> {
+    if !TTL_SECS.contains(&args.ttl_secs) {
+        return Err(invalid(
+            "a token must be valid for between 1 second and 365 days",
+        ));
+    }
+    if !USES.contains(&args.uses) {
+        return Err(invalid("a token must have between 1 and 1000 uses"));
+    }
+    if !args.name.is_empty() && args.uses != 1 {
+        return Err(invalid("a token for a specific name can have only one use"));
+    }
+    if !CERTIFICATE_SECS.contains(&args.certificate_secs) {
+        return Err(invalid(
+            "the certificate lifetime must be between 2 seconds and 3650 days",
+        ));
+    }
+    Ok(())
+}
+
 impl CredentialsService {
     pub(super) async fn create(
         &self,
@@ -25,27 +45,7 @@ impl CredentialsService {
             self.identity(&args.role, name)?;
         }
 
-        let checks = [
-            (
-                TTL_SECS.contains(&args.ttl_secs),
-                "a token must be valid for between 1 second and 365 days",
-            ),
-            (
-                USES.contains(&args.uses),
-                "a token must have between 1 and 1000 uses",
-            ),
-            (
-                name.is_none() || args.uses == 1,
-                "a token for a specific name can have only one use",
-            ),
-            (
-                CERTIFICATE_SECS.contains(&args.certificate_secs),
-                "the certificate lifetime must be between 2 seconds and 3650 days",
-            ),
-        ];
-        if let Some((_, why)) = checks.into_iter().find(|(is_met, _)| !is_met) {
-            return Err(invalid(why));
-        }
+        check_limits(args)?;
 
         self.admin.prepare_write().await?;
         self.signer()?;

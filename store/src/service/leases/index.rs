@@ -18,8 +18,29 @@ use super::selection::{Key, Selection, keys_of, link_address_of};
 use crate::replica::Replica;
 use crate::replica::recent::EntryStamp;
 
-/// A lease, and whether it has ended.
-pub(super) type Change = (Arc<Lease>, bool);
+/// A lease that a watch reports.
+#[derive(Clone)]
+pub(super) struct Change {
+    /// If it has ended, this is its last active record.
+    pub(super) lease: Arc<Lease>,
+    pub(super) has_ended: bool,
+}
+
+impl Change {
+    pub(super) fn held(lease: Arc<Lease>) -> Self {
+        Self {
+            lease,
+            has_ended: false,
+        }
+    }
+
+    pub(super) fn ended(lease: Arc<Lease>) -> Self {
+        Self {
+            lease,
+            has_ended: true,
+        }
+    }
+}
 
 pub(super) fn client_of(lease: &Lease) -> (LinkId, &[u8]) {
     (lease.binding.link, lease.binding.duid.as_bytes())
@@ -45,15 +66,11 @@ impl Index {
     pub(super) fn catch_up(&mut self, replica: &TimedLock<Replica>) -> EntryStamp {
         let replica = replica.lock();
         let latest = replica.recent.latest();
-        let missed = self.at.and_then(|at| {
-            Some(
-                replica
-                    .recent
-                    .after(at.incarnation, at.index)?
-                    .cloned()
-                    .collect::<Vec<_>>(),
-            )
-        });
+        let missed = self
+            .at
+            .and_then(|at| replica.recent.after(at.incarnation, at.index))
+            .map(|entries| entries.cloned().collect::<Vec<_>>());
+
         if let Some(entries) = missed {
             drop(replica);
             for change in entries.iter().flat_map(|entry| entry.changes()) {
@@ -62,6 +79,7 @@ impl Index {
         } else {
             let all = replica.machine.all_held();
             drop(replica);
+
             *self = Self::default();
             let mut entries = Vec::new();
             for lease in all.into_iter().map(|lease| lease.unpack()) {
@@ -129,6 +147,7 @@ impl Index {
                 .map(|lease| self.find(&selection.for_client(&lease.binding)))
                 .unwrap_or_default();
         }
+
         let selected = |lease: &SharedLease| selection.matches(&lease.unpack());
         match (selection.key(), &selection.links) {
             (Some(key), _) => self.with_key(key).filter(selected).collect(),
@@ -149,22 +168,21 @@ impl Index {
         selection: &Selection,
         now: ClusterTime,
     ) -> Vec<Change> {
-        changes.sort_by(|(one, _), (other, _)| client_of(one).cmp(&client_of(other)));
+        changes.sort_by(|one, other| client_of(&one.lease).cmp(&client_of(&other.lease)));
         let mut clients: Vec<_> = changes
-            .chunk_by(|(one, _), (other, _)| client_of(one) == client_of(other))
+            .chunk_by(|one, other| client_of(&one.lease) == client_of(&other.lease))
             .collect();
         // If an address changes hands, report the end of the old lease first.
-        clients.sort_by_key(|changes| !changes.iter().any(|(_, ended)| *ended));
+        clients.sort_by_key(|changes| !changes.iter().any(|change| change.has_ended));
+
         let complete = |changes: &[Change]| {
-            let current = self.find(&selection.for_client(&changes[0].0.binding));
+            let current = self.find(&selection.for_client(&changes[0].lease.binding));
             let current = current.iter().map(SharedLease::unpack).filter(|lease| {
                 now < lease.valid_until && (selection.address.is_some() || selection.matches(lease))
             });
-            let all = current
-                .map(|lease| (lease, false))
-                .chain(changes.iter().cloned());
+            let all = current.map(Change::held).chain(changes.iter().cloned());
             // The last item for each address wins.
-            all.map(|change| (change.0.prefix, change))
+            all.map(|change| (change.lease.prefix, change))
                 .collect::<BTreeMap<_, _>>()
                 .into_values()
         };

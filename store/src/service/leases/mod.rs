@@ -44,6 +44,13 @@ const FOLLOW_INTERVAL: Duration = Duration::from_secs(1);
 
 type ChunkSender = mpsc::Sender<Result<LeasePiece, Status>>;
 
+/// The parts of a watch request other than its selection.
+struct WatchOptions {
+    from: Option<From>,
+    whole_clients: bool,
+    with_info: bool,
+}
+
 #[derive(Clone)]
 pub(crate) struct LeasesService {
     node: RaftNode<Replica>,
@@ -164,11 +171,14 @@ impl LeasesService {
     async fn run_watch(
         &self,
         mut selection: Selection,
-        from: Option<From>,
-        whole_clients: bool,
-        with_info: bool,
+        options: WatchOptions,
         chunks: &ChunkSender,
     ) -> Result<(), Status> {
+        let WatchOptions {
+            from,
+            whole_clients,
+            with_info,
+        } = options;
         let not_retained =
             || Status::out_of_range("changes since that revision are no longer retained");
         let (mut updates, incarnation, mut index, since_ms) = {
@@ -245,9 +255,9 @@ impl LeasesService {
 
                 let leases: Vec<_> = changes
                     .iter()
-                    .map(|(lease, ended)| v1::HeldLease {
-                        info: with_info.then(|| self.info(lease, *ended, now)),
-                        ..to_wire(lease, *ended, network.as_deref(), now)
+                    .map(|Change { lease, has_ended }| v1::HeldLease {
+                        info: with_info.then(|| self.info(lease, *has_ended, now)),
+                        ..to_wire(lease, *has_ended, network.as_deref(), now)
                     })
                     .collect();
                 if !leases.is_empty() {
@@ -280,28 +290,29 @@ impl LeasesService {
             }
 
             if is_drained {
-                let due = if reached.index < index {
+                let since = if reached.index < index {
                     Instant::now()
                 } else {
                     sent_at
-                } + CHUNK_INTERVAL;
-                timeout_at(due, updates.changed()).await.ok();
+                };
+                timeout_at(since + CHUNK_INTERVAL, updates.changed())
+                    .await
+                    .ok();
             }
         }
     }
 }
 
-/// The leases to report for a change, and whether each has ended. A lease that leaves the selection is reported as
-/// ended.
+/// The leases to report for a change. A lease that leaves the selection is reported as ended.
 fn changes_of(change: &HeldChange, selection: &Selection) -> impl Iterator<Item = Change> + use<> {
     let [old, new] = [&change.old, &change.new]
         .map(|lease| lease.as_ref().filter(|lease| selection.matches(lease)));
     let ended = old.filter(|old| new.is_none_or(|new| new.binding != old.binding));
     ended
         .cloned()
-        .map(|lease| (lease, true))
+        .map(Change::ended)
         .into_iter()
-        .chain(new.cloned().map(|lease| (lease, false)))
+        .chain(new.cloned().map(Change::held))
 }
 
 const READERS: [Role; 4] = [Role::Admin, Role::Operator, Role::Viewer, Role::Frontend];
@@ -360,19 +371,15 @@ impl Leases for LeasesService {
         let selection = Selection::read(request.selection, &self.node.replica().lock().machine)?;
         let permit = acquire_permit(&self.watches)?;
 
+        let options = WatchOptions {
+            from: request.from,
+            whole_clients: request.whole_clients,
+            with_info: request.with_info,
+        };
         let service = self.clone();
         let (chunks, receiver) = mpsc::channel(2);
         tokio::spawn(async move {
-            if let Err(status) = service
-                .run_watch(
-                    selection,
-                    request.from,
-                    request.whole_clients,
-                    request.with_info,
-                    &chunks,
-                )
-                .await
-            {
+            if let Err(status) = service.run_watch(selection, options, &chunks).await {
                 send(&chunks, Err(status)).await;
             }
             drop(permit);

@@ -72,6 +72,7 @@ impl Selection {
             link_address,
             only_prefixes,
         } = wire.unwrap_or_default();
+
         let read = |bytes: &[u8], field| {
             convert::address(bytes, field)
                 .map(Prefix::address)
@@ -84,6 +85,7 @@ impl Selection {
                 .map(|link| link.id);
             link.ok_or_else(|| no_link(address))
         };
+
         let link_address = (!link_address.is_empty())
             .then(|| read(&link_address, "link_address"))
             .transpose()?;
@@ -107,11 +109,14 @@ impl Selection {
             link => link.map(|link| BTreeSet::from([link])),
         });
         let links = links.transpose()?;
+
         let address = if let Some(By::Address(bytes)) = &by {
             Some(read(bytes, "address")?)
         } else {
             None
         };
+
+        // An unknown address is an error only if it is on no link either.
         let is_known = |address: &Prefix| {
             machine
                 .network()
@@ -122,6 +127,7 @@ impl Selection {
         if let Some(address) = address.filter(|address| links.is_none() && !is_known(address)) {
             link_at(address)?;
         }
+
         Ok(Self {
             address,
             by,
@@ -198,6 +204,7 @@ pub(super) fn to_wire(
         .preferred
         .finite_secs()
         .map_or(u32::MAX, |secs| secs.saturating_sub(silent_secs));
+
     let link = network.and_then(|network| network.link(lease.binding.link));
     let path = lease
         .extra
@@ -210,6 +217,7 @@ pub(super) fn to_wire(
     let from_link = link
         .and_then(|link| link.prefixes.first())
         .map(|prefix| prefix.ip().octets().to_vec());
+
     let v1::Lease {
         relay,
         name,

@@ -52,6 +52,7 @@ pub(super) fn warnings(nodes: &[v1::StoreNodeInfo]) -> Vec<String> {
         )),
         _ => {}
     }
+
     let down = voters.iter().filter(|node| !node.reachable);
     warnings.extend(down.map(|node| format!("{} is unreachable", node.name)));
     warnings.extend(learners.iter().map(|v1::StoreNodeInfo { name, .. }| {

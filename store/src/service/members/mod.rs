@@ -12,12 +12,13 @@ use leasehold_proto_grpc::identity::{Role, check_name};
 use leasehold_proto_grpc::services::members_server::Members;
 use leasehold_proto_grpc::tls;
 use leasehold_proto_grpc::unavailable::Unavailable;
-use leasehold_store_core::machine::{Command, FORMAT_SECOND};
+use leasehold_store_core::machine::Command;
 use leasehold_store_raft::{Change, ChangeError, NodeAddress, RaftNode};
 use tonic::{Request, Response, Status};
 
 use super::admin::{AdminService, view};
 use super::audit::{AuditedCall, authorize};
+use crate::log_format;
 use crate::replica::Replica;
 
 /// Maximum length of a DNS name plus port.
@@ -239,7 +240,7 @@ impl MembersService {
     /// Waits until pending events and audit records are committed. Skipped during an upgrade, since the command would
     /// stop older nodes.
     async fn flush_records(&self) -> Result<(), Status> {
-        if self.admin.replica.lock().machine.format() >= FORMAT_SECOND {
+        if log_format::has_events(self.admin.replica.lock().machine.format()) {
             self.admin
                 .propose(Command::RecordEvents(Vec::new()))
                 .await?;
@@ -250,7 +251,7 @@ impl MembersService {
     /// An older node knows only the members in its node file, and would readmit a removed one.
     fn require_upgraded(&self, change: &Change) -> Result<(), Status> {
         if matches!(change, Change::Lead(_))
-            || self.admin.replica.lock().machine.format() >= FORMAT_SECOND
+            || log_format::has_membership_changes(self.admin.replica.lock().machine.format())
         {
             return Ok(());
         }
