@@ -49,20 +49,22 @@ impl Call {
                 "the body seems to be UTF-16; send JSON as UTF-8",
             ));
         }
+
+        // Skip a byte order mark, and read an empty body as an empty object.
         let body = self
             .body
             .strip_prefix("\u{feff}".as_bytes())
             .unwrap_or(&self.body);
-        let parsed = parse_json(if body.trim_ascii().is_empty() {
+        let body: &[u8] = if body.trim_ascii().is_empty() {
             b"{}"
         } else {
             body
-        });
-        parsed.map_err(|cause| Problem::invalid(format!("invalid JSON body: {cause}")))
+        };
+        parse_json(body).map_err(|cause| Problem::invalid(format!("invalid JSON body: {cause}")))
     }
 }
 
-/// The error names the field.
+/// Parses JSON. The error names the field that is wrong.
 pub(crate) fn parse_json<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
     match Json::from_bytes(bytes) {
         Ok(Json(value)) => Ok(value),
@@ -102,6 +104,7 @@ pub(crate) fn cursor(position: &impl Serialize) -> String {
     BASE64URL_NOPAD.encode(json!(position).to_string().as_bytes())
 }
 
+/// Decodes the position in a [`cursor`].
 pub(crate) fn position<T: DeserializeOwned>(cursor: &str) -> Result<T, Problem> {
     let bytes = BASE64URL_NOPAD
         .decode(cursor.as_bytes())
@@ -119,6 +122,7 @@ pub(crate) async fn blocking<T: Send + 'static>(
 ) -> Result<T, Problem> {
     static TURN: Semaphore = Semaphore::const_new(1);
     let turn = TURN.acquire().await;
+
     // The job holds the permit, because it continues if the client disconnects.
     let job = tokio::task::spawn_blocking(move || {
         let _turn = turn;

@@ -16,15 +16,17 @@ pub(crate) fn tags(headers: &HeaderMap, name: HeaderName) -> Vec<&str> {
     for list in headers.get_all(name) {
         for tag in list.to_str().unwrap_or_default().split(',').map(str::trim) {
             let tag = tag.strip_prefix("W/").unwrap_or(tag).trim_matches('"');
-            tags.push(
-                ["-gzip", "-br", "-zstd"]
-                    .iter()
-                    .find_map(|end| tag.strip_suffix(end))
-                    .unwrap_or(tag),
-            );
+            tags.push(without_encoding(tag));
         }
     }
     tags
+}
+
+fn without_encoding(tag: &str) -> &str {
+    ["-gzip", "-br", "-zstd"]
+        .iter()
+        .find_map(|suffix| tag.strip_suffix(suffix))
+        .unwrap_or(tag)
 }
 
 /// Whether a header matches an existing resource, which may have a tag.
@@ -44,15 +46,17 @@ pub(crate) fn apply_to_read(
         .headers()
         .get(ETAG)
         .and_then(|tag| tag.to_str().ok());
-    // Routes without tags have always ignored these headers.
+    // Clients may rely on routes without tags ignoring these headers.
     if current.is_none() {
         return Ok(response);
     }
+
     if request.contains_key(IF_MATCH) && !matches(request, IF_MATCH, current) {
         return Err(Problem::precondition_failed(
             "the resource has changed since it was read; omit If-Match",
         ));
     }
+
     if matches(request, IF_NONE_MATCH, current) {
         *response.status_mut() = StatusCode::NOT_MODIFIED;
         *response.body_mut() = Body::empty();

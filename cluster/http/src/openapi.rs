@@ -13,10 +13,12 @@ pub(crate) fn document(routes: &[Route]) -> Value {
     let mut settings = SchemaSettings::draft2020_12().for_serialize();
     settings.definitions_path = "/components/schemas".into();
     let mut generator = settings.into_generator();
+
     let mut paths = json!({});
     for route in routes {
         paths[route.path][route.method.to_lowercase()] = operation(route, &mut generator);
     }
+
     let tags = BTreeSet::from_iter(routes.iter().map(|route| words(route)[0]));
     let tag = |name| json!({ "name": name, "description": format!("The routes that start with `/v1/{name}`.") });
     let problem = json!({ problem::MEDIA_TYPE: { "schema": Problem::schema() } });
@@ -44,6 +46,7 @@ pub(crate) fn document(routes: &[Route]) -> Value {
     })
 }
 
+/// The words of a route's path, without `v1`.
 fn words(route: &Route) -> Vec<&'static str> {
     let words = route
         .path
@@ -64,6 +67,7 @@ fn operation(route: &Route, generator: &mut SchemaGenerator) -> Value {
         "200"
     };
     let problem = json!({ "$ref": "#/components/responses/Problem" });
+
     let mut operation = json!({
         "operationId": format!("{}_{}", route.method.to_lowercase(), words.join("_")),
         "tags": [words.first()],
@@ -77,6 +81,7 @@ fn operation(route: &Route, generator: &mut SchemaGenerator) -> Value {
             "5XX": problem,
         },
     });
+
     if !route.requests.is_empty() {
         let content = route
             .requests
@@ -92,22 +97,33 @@ fn parameters(route: &Route) -> Vec<Value> {
     let text = json!({ "type": "string" });
     let path = path_parameter(route.path)
         .map(|name| json!({ "name": name, "in": "path", "required": true, "schema": text }));
-    let query = route.query.iter().map(|QueryParameter { name, schema, is_required }| {
-        let mut schema = schema.as_object().cloned().unwrap_or_default();
-        let description = schema.remove("description").unwrap_or(json!(""));
-        // A query cannot express null.
-        if let Some(types) = schema.get_mut("type").filter(|types| types.is_array()) {
-            *types = types[0].take();
-        }
-        if let Some(Value::Array(values)) = schema.get_mut("enum") {
-            values.retain(|value| !value.is_null());
-        }
-        // Generated clients send defaults, and an empty parameter is refused.
-        schema.retain(|_, value| !value.is_null() && value != "");
-        json!({ "name": name, "in": "query", "required": is_required, "description": description, "schema": schema })
-    });
+    let query = route.query.iter().map(query_parameter);
     let headers = route.headers.iter().map(|(name, description)| {
         json!({ "name": name, "in": "header", "description": description, "schema": text })
     });
     path.into_iter().chain(query).chain(headers).collect()
+}
+
+fn query_parameter(parameter: &QueryParameter) -> Value {
+    let mut schema = parameter.schema.as_object().cloned().unwrap_or_default();
+    let description = schema.remove("description").unwrap_or(json!(""));
+
+    // A query cannot express null.
+    if let Some(types) = schema.get_mut("type").filter(|types| types.is_array()) {
+        *types = types[0].take();
+    }
+    if let Some(Value::Array(values)) = schema.get_mut("enum") {
+        values.retain(|value| !value.is_null());
+    }
+
+    // Generated clients send defaults, and an empty parameter is refused.
+    schema.retain(|_, value| !value.is_null() && value != "");
+
+    json!({
+        "name": parameter.name,
+        "in": "query",
+        "required": parameter.is_required,
+        "description": description,
+        "schema": schema,
+    })
 }

@@ -131,15 +131,13 @@ impl IntoResponse for Problem {
             }
             _ => None,
         };
+
         let mut response = (self.status, format!("{}\n", self.into_json())).into_response();
-        for (name, value) in advice
-            .into_iter()
-            .chain([(header::CONTENT_TYPE, MEDIA_TYPE)])
-        {
-            response
-                .headers_mut()
-                .insert(name, HeaderValue::from_static(value));
+        let headers = response.headers_mut();
+        if let Some((name, value)) = advice {
+            headers.insert(name, HeaderValue::from_static(value));
         }
+        headers.insert(header::CONTENT_TYPE, HeaderValue::from_static(MEDIA_TYPE));
         response
     }
 }

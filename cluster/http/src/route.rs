@@ -55,6 +55,7 @@ impl Route {
         let (method, path) = line
             .split_once(' ')
             .expect("a route has a method and a path");
+
         Self {
             method,
             path,

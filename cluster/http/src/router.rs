@@ -87,10 +87,12 @@ async fn handle(route: &Route, request: Request) -> Result<Response, Problem> {
         uri: parts.uri,
         body,
     };
+
     check_input(route, &call)?;
     if route.method != "GET" {
         return (route.handler)(call).await;
     }
+
     let headers = call.headers.clone();
     match (route.handler)(call).await {
         Ok(response) => conditions::apply_to_read(&headers, response),
@@ -110,6 +112,7 @@ async fn read_body(body: Body, max: usize) -> Result<Bytes, Problem> {
     if body.size_hint().lower() > max as u64 {
         return Err(too_large());
     }
+
     match tokio::time::timeout(BODY_TIMEOUT, Limited::new(body, max).collect()).await {
         Ok(Ok(body)) => Ok(body.to_bytes()),
         Ok(Err(error)) if error.is::<LengthLimitError>() => Err(too_large()),
@@ -131,6 +134,7 @@ fn check_input(route: &Route, call: &Call) -> Result<(), Problem> {
         .iter()
         .map(|parameter| &*parameter.name)
         .collect();
+
     let mut seen = BTreeSet::new();
     for (name, value) in call.query::<Vec<(String, String)>>()? {
         if !known.contains(&name.as_str()) {
@@ -144,23 +148,27 @@ fn check_input(route: &Route, call: &Call) -> Result<(), Problem> {
                 "unknown query parameter `{name}` (this route takes {known}){hint}"
             )));
         }
+
         // An unset shell variable must not switch a filter off.
         if value.is_empty() {
             return Err(Problem::invalid(format!(
                 "query parameter `{name}` is empty; set it or omit it"
             )));
         }
+
         if let Some(name) = seen.replace(name) {
             return Err(Problem::invalid(format!(
                 "query parameter `{name}` is given twice"
             )));
         }
     }
+
     if route.requests.is_empty() && !matches!(call.body.trim_ascii(), b"" | b"{}" | b"null") {
         return Err(Problem::invalid(
             "this route takes no body; put its parameters in the query",
         ));
     }
+
     if call
         .headers
         .get(header::CONTENT_TYPE)
@@ -170,17 +178,20 @@ fn check_input(route: &Route, call: &Call) -> Result<(), Problem> {
             "forms are not supported; with curl, send a file with --data-binary @FILE",
         ));
     }
+
     if route.method == "PUT" && call.body.is_empty() {
         return Err(Problem::invalid(
             "the body is empty; send the whole resource",
         ));
     }
+
     // A resumed upload would otherwise be taken for the whole resource (RFC 9110 §14.5).
     if call.headers.contains_key(header::CONTENT_RANGE) {
         return Err(Problem::invalid(
             "Content-Range is not supported; send the whole body",
         ));
     }
+
     for name in ["If-Match", "If-None-Match"] {
         let is_checked = route.headers.iter().any(|(known, _)| *known == name);
         if route.method != "GET" && !is_checked && call.headers.contains_key(name) {

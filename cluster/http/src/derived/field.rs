@@ -11,7 +11,7 @@ pub(super) const NEVER: &str = "9999-12-31T23:59:59Z";
 pub(super) enum Form {
     Bool,
     Text,
-    /// An event's stable name in today's words.
+    /// The words that are displayed for an event's stable name.
     EventLabel,
     Number,
     /// A number as a string, because it may exceed the 53 bits that JavaScript keeps.
@@ -42,19 +42,20 @@ pub(super) struct Field {
 
 /// The fields that appear in JSON.
 pub(super) fn fields(message: &MessageDescriptor) -> Vec<Field> {
-    let field = |proto| {
+    let mut shown = Vec::new();
+    for proto in message.fields() {
+        if is_in(forms::HIDDEN, &proto) {
+            continue;
+        }
         let form = form(&proto);
-        Field {
+        shown.push(Field {
             name: name(&proto, &form).to_owned(),
             form,
             proto,
-        }
-    };
-    let mut shown: Vec<Field> = message
-        .fields()
-        .filter(|field| !is_in(forms::HIDDEN, field))
-        .map(field)
-        .collect();
+        });
+    }
+
+    // An event's `what` appears a second time, in words for display.
     if message.name() == "EventInfo"
         && let Some(proto) = message.get_field_by_name("what")
     {
@@ -95,6 +96,7 @@ fn form(field: &FieldDescriptor) -> Form {
         Kind::Message(message) => return Form::Message(message),
         _ => {}
     }
+
     for (declared, form) in [
         (forms::ADDRESS, Form::Address),
         (forms::CLUSTER_TIME, Form::ClusterTime),
@@ -111,6 +113,7 @@ fn form(field: &FieldDescriptor) -> Form {
             return form;
         }
     }
+
     // Building the OpenAPI document visits every field, so this fails at the start.
     assert!(
         field.kind() != Kind::Bytes,
@@ -123,14 +126,14 @@ fn form(field: &FieldDescriptor) -> Form {
 /// `LEASE_STATE_ACTIVE` becomes `active`.
 fn enum_names(values: &EnumDescriptor) -> Vec<(i32, String)> {
     let prefix_words = values.name().matches(char::is_uppercase).count();
-    let short = |name: &str| {
-        name.splitn(prefix_words + 1, '_')
-            .last()
-            .unwrap_or(name)
-            .to_lowercase()
-    };
-    let names = values
-        .values()
-        .map(|value| (value.number(), short(value.name())));
-    names.filter(|(_, name)| name != "unspecified").collect()
+
+    let mut names = Vec::new();
+    for value in values.values() {
+        let words = value.name().splitn(prefix_words + 1, '_');
+        let name = words.last().unwrap_or(value.name()).to_lowercase();
+        if name != "unspecified" {
+            names.push((value.number(), name));
+        }
+    }
+    names
 }

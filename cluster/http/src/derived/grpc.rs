@@ -24,7 +24,8 @@ pub(super) fn method(name: &str) -> Option<MethodDescriptor> {
     service.methods().find(|found| found.name() == method)
 }
 
-/// Returns the first response and the rest. A stream that fails at once is thus an HTTP error too.
+/// Returns the first response and the stream of the others. Waiting for the first one lets a stream that fails at once
+/// become an HTTP error.
 pub(super) async fn send(
     access: &StoreAccess,
     method: &MethodDescriptor,
@@ -32,17 +33,21 @@ pub(super) async fn send(
 ) -> Result<(DynamicMessage, Streaming<DynamicMessage>), Problem> {
     let path = format!("/{}/{}", method.parent_service().full_name(), method.name());
     let path = PathAndQuery::try_from(path).map_err(Problem::internal)?;
+
     let call = access.call_on(async |channel| {
         let mut client = Grpc::new(channel).max_decoding_message_size(CHUNK_LEN_MAX);
         client
             .ready()
             .await
             .map_err(|error| Status::unavailable(error.to_string()))?;
-        let (request, codec) = (Request::new(request.clone()), DynamicCodec(method.output()));
+
+        let request = Request::new(request.clone());
+        let codec = DynamicCodec(method.output());
         let mut rest = client
             .server_streaming(request, path.clone(), codec)
             .await?
             .into_inner();
+
         let first = rest
             .message()
             .await?

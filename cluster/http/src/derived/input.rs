@@ -4,7 +4,7 @@ use std::net::Ipv6Addr;
 
 use leasehold_client::selectors::{parse_duid, parse_mac};
 use leasehold_proto::types::{Prefix, did_you_mean, parse_hex};
-use prost_reflect::{DynamicMessage, Kind, Value as Proto};
+use prost_reflect::{DynamicMessage, Kind, MessageDescriptor, Value as Proto};
 use serde_json::Value;
 
 use super::field::{Field, Form, NEVER, fields};
@@ -30,19 +30,16 @@ pub(super) fn set(
         // In a oneof, even `"everyone": false` would select that alternative.
         Value::Bool(false) if *form == Form::Bool => return Ok(()),
         Value::Array(items) if proto.is_list() => {
-            let item =
-                |(at, item)| convert(field, item).map_err(|why| format!("`{name}[{at}]`: {why}"));
-            Proto::List(
-                items
-                    .iter()
-                    .enumerate()
-                    .map(item)
-                    .collect::<Result<_, _>>()?,
-            )
+            let mut list = Vec::new();
+            for (at, item) in items.iter().enumerate() {
+                list.push(convert(field, item).map_err(|why| format!("`{name}[{at}]`: {why}"))?);
+            }
+            Proto::List(list)
         }
         _ if proto.is_list() => return Err(format!("`{name}`: expected an array")),
         _ => convert(field, value).map_err(|why| format!("`{name}`: {why}"))?,
     };
+
     if let Some(other) = proto
         .containing_oneof()
         .and_then(|all| all.fields().find(|one| message.has_field(one)))
@@ -52,6 +49,7 @@ pub(super) fn set(
             other.name()
         ));
     }
+
     message
         .try_set_field(proto, converted)
         .map_err(|_| format!("`{name}` cannot be set"))
@@ -64,6 +62,7 @@ fn convert(field: &Field, value: &Value) -> Result<Proto, String> {
             .as_u64()
             .ok_or("expected a whole number that is not negative")
     };
+
     Ok(match (&field.form, field.proto.kind()) {
         (Form::Bool, _) => Proto::Bool(value.as_bool().ok_or("expected true or false")?),
         (Form::Text, _) => Proto::String(text()?.to_owned()),
@@ -75,75 +74,70 @@ fn convert(field: &Field, value: &Value) -> Result<Proto, String> {
         (Form::Number, _) => Proto::U64(number()?),
         (Form::Decimal, _) => Proto::U64(text()?.parse().map_err(|_| "expected decimal digits")?),
         (Form::UnixMillis, _) => Proto::U64(unix_ms(text()?)?),
-        (Form::Enum(names), _) => {
-            let expected = || {
-                format!(
-                    "expected {}",
-                    Vec::from_iter(names.iter().map(|(_, name)| &**name)).join(" or ")
-                )
-            };
-            Proto::EnumNumber(
-                names
-                    .iter()
-                    .find(|(_, name)| text().is_ok_and(|text| text.eq_ignore_ascii_case(name)))
-                    .ok_or_else(expected)?
-                    .0,
-            )
-        }
-        (Form::Prefix, Kind::Message(kind)) => {
-            let prefix = text()?
-                .parse::<Prefix>()
-                .map_err(|error| error.to_string())?;
-            let mut message = DynamicMessage::new(kind);
-            message.set_field_by_name(
-                "address",
-                Proto::Bytes(prefix.ip().octets().to_vec().into()),
-            );
-            message.set_field_by_name("length_bits", Proto::U32(prefix.len_bits().into()));
-            Proto::Message(message)
-        }
-        (_, Kind::Message(kind)) => {
-            let has_resource = resource::of(&kind).is_some();
-            let (known, mut message) = (fields(&kind), DynamicMessage::new(kind));
-            for (name, value) in value.as_object().ok_or("expected an object")? {
-                // What was listed can be sent back.
-                if has_resource && name == resource::KEY {
-                    continue;
-                }
-                let unknown = || {
-                    unknown_field(
-                        name,
-                        &Vec::from_iter(known.iter().map(|field| &*field.name)),
-                    )
-                };
-                set(
-                    &mut message,
-                    known
-                        .iter()
-                        .find(|field| field.name == *name)
-                        .ok_or_else(unknown)?,
-                    value,
-                )?;
-            }
-            Proto::Message(message)
-        }
+        (Form::Enum(names), _) => Proto::EnumNumber(enum_number(names, value)?),
+        (Form::Prefix, Kind::Message(kind)) => Proto::Message(prefix_message(kind, text()?)?),
+        (_, Kind::Message(kind)) => Proto::Message(nested_message(kind, value)?),
         (form, _) => Proto::Bytes(bytes(form, text()?)?.into()),
     })
 }
 
+fn enum_number(names: &[(i32, String)], value: &Value) -> Result<i32, String> {
+    for (number, name) in names {
+        if value
+            .as_str()
+            .is_some_and(|text| text.eq_ignore_ascii_case(name))
+        {
+            return Ok(*number);
+        }
+    }
+
+    let expected = Vec::from_iter(names.iter().map(|(_, name)| name.as_str()));
+    Err(format!("expected {}", expected.join(" or ")))
+}
+
+fn prefix_message(kind: MessageDescriptor, text: &str) -> Result<DynamicMessage, String> {
+    let prefix = text.parse::<Prefix>().map_err(|error| error.to_string())?;
+
+    let mut message = DynamicMessage::new(kind);
+    message.set_field_by_name(
+        "address",
+        Proto::Bytes(prefix.ip().octets().to_vec().into()),
+    );
+    message.set_field_by_name("length_bits", Proto::U32(prefix.len_bits().into()));
+    Ok(message)
+}
+
+fn nested_message(kind: MessageDescriptor, object: &Value) -> Result<DynamicMessage, String> {
+    let has_resource = resource::of(&kind).is_some();
+    let known = fields(&kind);
+
+    let mut message = DynamicMessage::new(kind);
+    for (name, value) in object.as_object().ok_or("expected an object")? {
+        // Responses add this key. Ignoring it lets callers send a listed item back unchanged.
+        if has_resource && name == resource::KEY {
+            continue;
+        }
+
+        let Some(field) = known.iter().find(|field| field.name == *name) else {
+            let names = Vec::from_iter(known.iter().map(|field| field.name.as_str()));
+            return Err(unknown_field(name, &names));
+        };
+        set(&mut message, field, value)?;
+    }
+    Ok(message)
+}
+
 fn unix_ms(text: &str) -> Result<u64, &'static str> {
-    // Generated clients write the same time in their own way.
+    // Only the date is compared, because generated clients write the same time in their own way.
     if text.starts_with(&NEVER[..10]) {
         return Ok(u64::MAX);
     }
+
     let expected =
         "expected an RFC 3339 time such as 2026-03-01T13:30:00Z (in a query, write + as %2B)";
-    Ok(text
-        .parse::<jiff::Timestamp>()
-        .map_err(|_| expected)?
-        .as_millisecond()
-        .try_into()
-        .unwrap_or(0))
+    let time = text.parse::<jiff::Timestamp>().map_err(|_| expected)?;
+    // A time before 1970 becomes 0.
+    Ok(time.as_millisecond().try_into().unwrap_or(0))
 }
 
 fn bytes(form: &Form, text: &str) -> Result<Vec<u8>, String> {

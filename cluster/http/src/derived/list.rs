@@ -34,6 +34,7 @@ impl Rpc {
     pub(super) fn list(self, key: &'static [&'static str]) -> Route {
         let mut members = members(&self.method);
         members[0].name = "items".to_owned();
+
         let mut route = self.route(move |method, call, request| page(method, call, request, key));
         route.responses.push((
             JSON,
@@ -65,21 +66,26 @@ async fn page(
 ) -> Result<Response, Problem> {
     let query: PageQuery = call.query()?;
     let limit = call::limit(query.limit)?;
+
     // The part of the request that selects the RPC's page, and the last key that was returned from it.
-    let (mut start, mut last) = (DynamicMessage::new(method.input()), Vec::new());
+    let mut start = DynamicMessage::new(method.input());
+    let mut last = Vec::new();
     if let Some(cursor) = &query.cursor {
         let (name, encoded, position): (String, String, Vec<String>) = call::position(cursor)?;
         let encoded = parse_hex(&encoded).unwrap_or_default();
         if name != method.name() || start.merge(&*encoded).is_err() {
             return Err(call::invalid_cursor());
         }
+
         if let Some((after, value)) = start.fields().find(|(field, _)| field.name() == "after") {
             request.set_field(&after, value.clone());
         }
         last = position;
     }
+
     let (mut response, _) = grpc::send(&call.access, &method, &request).await?;
 
+    // Keep the items that follow the cursor, up to the limit.
     let members = members(&method);
     let items = response
         .get_field_mut(&members[0].proto)
@@ -89,21 +95,28 @@ async fn page(
     items.sort_by_cached_key(|item| sort_key(item, key));
     let mut has_more = items.len() > limit;
     items.truncate(limit);
+
     let last_item = items.last().cloned();
-    last = last_item.as_ref().map_or(last, |item| sort_key(item, key));
+    if let Some(item) = &last_item {
+        last = sort_key(item, key);
+    }
+
     match method.input().get_field_by_name("after") {
+        // The RPC can continue after any item, given its number.
         Some(after) if after.kind() == Kind::Uint64 => {
             if let Some(number) = last_item.and_then(|item| member(&item, "number")) {
                 has_more |= response.has_field_by_name("more");
                 start.set_field(&after, number);
             }
         }
+        // The RPC can only continue after a whole page, so move on once that page is used up.
         Some(after) if !has_more && response.has_field_by_name("next") => {
             start.set_field(
                 &after,
                 response.take_field_by_name("next").expect("it is set"),
             );
-            (has_more, last) = (true, Vec::new());
+            has_more = true;
+            last = Vec::new();
         }
         _ => {}
     }
@@ -115,9 +128,12 @@ async fn page(
             .map(|field| (&field.name, all[&field.name].take())),
     );
     page["items"] = all[&members[0].name].take();
-    page["next_cursor"] = has_more
-        .then(|| call::cursor(&(method.name(), hex(&start.encode_to_vec()), last)))
-        .into();
+    if has_more {
+        page["next_cursor"] =
+            call::cursor(&(method.name(), hex(&start.encode_to_vec()), last)).into();
+    } else {
+        page["next_cursor"] = Value::Null;
+    }
     Ok(Json(page).into_response())
 }
 
@@ -131,12 +147,16 @@ fn member(item: &Proto, path: &str) -> Option<Proto> {
 }
 
 fn sort_key(item: &Proto, key: &[&str]) -> Vec<String> {
-    let part = |path: &&str| match member(item, path).expect("the key names fields of the item") {
+    key.iter().map(|path| sort_text(item, path)).collect()
+}
+
+/// One part of a sort key. Numbers are padded, so that their text sorts as they do.
+fn sort_text(item: &Proto, path: &str) -> String {
+    match member(item, path).expect("the key names fields of the item") {
         Proto::U64(number) => format!("{number:016x}"),
         Proto::U32(number) => format!("{number:08x}"),
         Proto::Bytes(bytes) => hex(&bytes),
         Proto::Message(message) => hex(&message.encode_to_vec()),
         other => other.as_str().unwrap_or_default().to_owned(),
-    };
-    key.iter().map(part).collect()
+    }
 }

@@ -14,6 +14,7 @@ use serde_json::{Map, Value, json};
 use super::field::{Field, Form, NEVER, fields};
 use super::resource;
 
+/// Converts a response. Its own clock fields turn cluster times into wall-clock times.
 pub(super) fn to_json(response: &DynamicMessage) -> Value {
     let now = response
         .get_field_by_name("cluster_time_ms")
@@ -22,6 +23,7 @@ pub(super) fn to_json(response: &DynamicMessage) -> Value {
     let readings = readings.iter().filter_map(|list| list.as_list()).flatten();
     let readings =
         Vec::from_iter(readings.filter_map(|reading| reading.as_message()?.transcode_to().ok()));
+
     with_clock(
         response,
         WallClock::of_response(&readings, now.unwrap_or(0), 0),
@@ -50,28 +52,32 @@ impl Writer {
                 .entry(kind.name().to_owned())
                 .or_insert_with(|| fields(&kind).into()),
         );
-        let member = |Field { name, form, proto }: &Field| {
+
+        let mut object = Map::new();
+        for Field { name, form, proto } in fields.iter() {
             let is_set = !proto.supports_presence() || message.has_field(proto);
             let value = if is_set {
                 self.value(form, &message.get_field(proto))
             } else {
                 None
             };
-            (name.clone(), value)
-        };
-        let mut object: Map<String, Value> = fields
-            .iter()
-            .map(member)
-            .map(|(name, value)| (name, value.into()))
-            .collect();
-        if let Some(Value::Object(added)) =
-            resource::of(&kind).map(|resource| (resource.fields)(message))
-        {
-            object.extend(added);
+            object.insert(name.clone(), value.unwrap_or(Value::Null));
+        }
+
+        if let Some(resource) = resource::of(&kind) {
+            match (resource.fields)(message) {
+                Ok(Value::Object(added)) => object.extend(added),
+                Ok(_) => {}
+                // Missing fields are better than invented ones.
+                Err(error) => {
+                    tracing::debug!(kind = kind.name(), %error, "cannot convert a message to its resource");
+                }
+            }
         }
         object.into()
     }
 
+    /// Returns `None` for what JSON shows as null.
     fn value(&mut self, form: &Form, value: &Proto) -> Option<Value> {
         let time = |text: Option<String>| json!(text.as_deref().unwrap_or(NEVER));
         Some(match (form, value) {

@@ -3,7 +3,7 @@
 use leasehold_client::model::{Frontend, Node, Pool};
 use leasehold_proto::v1;
 use leasehold_store_formats::lease::ClientLease;
-use prost::Message;
+use prost::DecodeError;
 use prost_reflect::{DynamicMessage, MessageDescriptor};
 use schemars::{JsonSchema, SchemaGenerator};
 use serde::Serialize;
@@ -14,7 +14,7 @@ pub(super) const KEY: &str = "resource";
 
 pub(super) struct Resource {
     /// An object with the fields to add.
-    pub(super) fields: fn(&DynamicMessage) -> Value,
+    pub(super) fields: fn(&DynamicMessage) -> Result<Value, DecodeError>,
     /// The schema of that object.
     pub(super) schema: fn(&mut SchemaGenerator) -> Value,
     /// The message's own fields that the resource replaces.
@@ -27,23 +27,53 @@ struct Nested {
     resource: Option<ClientLease>,
 }
 
-fn decode<M: Message + Default>(message: &DynamicMessage) -> M {
-    message.transcode_to().unwrap_or_default()
+fn pool_fields(message: &DynamicMessage) -> Result<Value, DecodeError> {
+    let info: v1::PoolInfo = message.transcode_to()?;
+    Ok(json!(Pool::from(&info)))
+}
+
+fn frontend_fields(message: &DynamicMessage) -> Result<Value, DecodeError> {
+    let info: v1::FrontendInfo = message.transcode_to()?;
+    Ok(json!(Frontend::from(&info)))
+}
+
+fn node_fields(message: &DynamicMessage) -> Result<Value, DecodeError> {
+    let info: v1::StoreNodeInfo = message.transcode_to()?;
+    Ok(json!(Node::from(&info)))
+}
+
+fn held_lease_fields(message: &DynamicMessage) -> Result<Value, DecodeError> {
+    let held: v1::HeldLease = message.transcode_to()?;
+    let resource = held.info.as_deref().map(ClientLease::from);
+    Ok(json!(Nested { resource }))
+}
+
+fn holding_fields(message: &DynamicMessage) -> Result<Value, DecodeError> {
+    let holding: v1::Holding = message.transcode_to()?;
+    let resource = ClientLease::of_assignment(&holding);
+    Ok(json!(Nested { resource }))
+}
+
+fn change_fields(message: &DynamicMessage) -> Result<Value, DecodeError> {
+    let change: v1::Change = message.transcode_to()?;
+    let resource = ClientLease::of_change(&change);
+    Ok(json!(Nested { resource }))
 }
 
 fn schema<T: JsonSchema>(generator: &mut SchemaGenerator) -> Value {
     T::json_schema(generator).into()
 }
 
+/// The resource that this kind of message carries, if any.
 pub(super) fn of(kind: &MessageDescriptor) -> Option<Resource> {
     Some(match kind.name() {
         "PoolInfo" => Resource {
-            fields: |message| json!(Pool::from(&decode::<v1::PoolInfo>(message))),
+            fields: pool_fields,
             schema: schema::<Pool>,
             deprecated: &["slots"],
         },
         "FrontendInfo" => Resource {
-            fields: |message| json!(Frontend::from(&decode::<v1::FrontendInfo>(message))),
+            fields: frontend_fields,
             schema: schema::<Frontend>,
             deprecated: &[
                 "current",
@@ -57,19 +87,12 @@ pub(super) fn of(kind: &MessageDescriptor) -> Option<Resource> {
             ],
         },
         "StoreNodeInfo" => Resource {
-            fields: |message| json!(Node::from(&decode::<v1::StoreNodeInfo>(message))),
+            fields: node_fields,
             schema: schema::<Node>,
             deprecated: &[],
         },
         "HeldLease" => Resource {
-            fields: |message| {
-                json!(Nested {
-                    resource: decode::<v1::HeldLease>(message)
-                        .info
-                        .as_deref()
-                        .map(ClientLease::from)
-                })
-            },
+            fields: held_lease_fields,
             schema: schema::<Nested>,
             deprecated: &[
                 "prefix",
@@ -85,20 +108,12 @@ pub(super) fn of(kind: &MessageDescriptor) -> Option<Resource> {
             ],
         },
         "Holding" => Resource {
-            fields: |message| {
-                json!(Nested {
-                    resource: ClientLease::of_assignment(&decode(message))
-                })
-            },
+            fields: holding_fields,
             schema: schema::<Nested>,
             deprecated: &[],
         },
         "Change" => Resource {
-            fields: |message| {
-                json!(Nested {
-                    resource: ClientLease::of_change(&decode(message))
-                })
-            },
+            fields: change_fields,
             schema: schema::<Nested>,
             deprecated: &[],
         },

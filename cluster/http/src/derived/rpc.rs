@@ -49,6 +49,7 @@ pub(super) struct Rpc {
 /// The path's parameter sets the request's first field. A POST takes the others in its body, except for `dry_run`.
 pub(super) fn rpc(line: &'static str, name: &'static str) -> Rpc {
     let method = grpc::method(name).expect("the route table names existing RPCs");
+
     let mut parameters = Vec::new();
     for (at, field) in fields(&method.input()).into_iter().enumerate() {
         let source = match &*field.name {
@@ -58,19 +59,22 @@ pub(super) fn rpc(line: &'static str, name: &'static str) -> Rpc {
             name if line.starts_with("POST") && name != "dry_run" => Source::Body,
             _ => Source::Query,
         };
+
         let (parent, members) = match &field.form {
             Form::Message(inner) if !field.proto.is_list() => (Some(field.proto), fields(inner)),
             _ => (None, vec![field]),
         };
-        let parameter = |field| Parameter {
-            field,
-            parent: parent.clone(),
-            source,
-            default: Value::Null,
-            parser: None,
-        };
-        parameters.extend(members.into_iter().map(parameter));
+        for field in members {
+            parameters.push(Parameter {
+                field,
+                parent: parent.clone(),
+                source,
+                default: Value::Null,
+                parser: None,
+            });
+        }
     }
+
     Rpc {
         line,
         name,
@@ -91,6 +95,7 @@ impl Rpc {
         }
     }
 
+    /// Requires `confirm=true`, except in a dry run.
     pub(super) fn confirm(self, risk: &'static str) -> Self {
         Self {
             risk: Some(risk),
@@ -103,11 +108,13 @@ impl Rpc {
         Self { rewrite, ..self }
     }
 
+    /// Gives a field a default.
     pub(super) fn or(mut self, name: &str, default: impl Into<Value>) -> Self {
         self.parameter(name).default = default.into();
         self
     }
 
+    /// Gives a field a value that the caller cannot change.
     pub(super) fn fixed(mut self, name: &str, value: impl Into<Value>) -> Self {
         self.parameter(name).source = Source::Fixed;
         self.or(name, value)
@@ -134,11 +141,10 @@ impl Rpc {
 
     fn schema(&self, source: Source) -> Value {
         let mut schema = schema::request(self.given_in(source).map(|parameter| &parameter.field));
-        for parameter in self
-            .given_in(source)
-            .filter(|parameter| !parameter.default.is_null())
-        {
-            schema["properties"][&parameter.field.name]["default"] = parameter.default.clone();
+        for parameter in self.given_in(source) {
+            if !parameter.default.is_null() {
+                schema["properties"][&parameter.field.name]["default"] = parameter.default.clone();
+            }
         }
         schema
     }
@@ -170,12 +176,14 @@ impl Rpc {
                 .map(|request| respond(rpc.method.clone(), call, request));
             async move { response?.await }
         });
+
         let mut query = this.schema(Source::Query);
         if let Some(risk) = this.risk {
             let description = format!("Must be true to make the change. {risk}");
             query["properties"]["confirm"] =
                 json!({ "type": "boolean", "description": description });
         }
+
         if this.given_in(Source::Body).next().is_some() {
             route.requests.push((JSON, this.schema(Source::Body)));
         }
@@ -198,6 +206,7 @@ impl Rpc {
         if let Some(name) = body.keys().find(|name| !known.contains(&name.as_str())) {
             return Err(Problem::invalid(input::unknown_field(name, &known)));
         }
+
         let mut request = DynamicMessage::new(self.method.input());
         for Parameter {
             field,
@@ -209,15 +218,13 @@ impl Rpc {
         {
             let given = match source {
                 Source::Path => Some(call.path().into()),
-                Source::Query => query.get(&field.name).map(|text| match field.form {
-                    Form::Bool | Form::Number if text != "null" => {
-                        text.parse().unwrap_or(json!(text))
-                    }
-                    _ => json!(text),
-                }),
+                Source::Query => query
+                    .get(&field.name)
+                    .map(|text| query_value(&field.form, text)),
                 Source::Body => body.remove(&field.name).filter(|value| !value.is_null()),
                 Source::Fixed => None,
             };
+
             // A default alone does not create a nested message.
             if given.is_none()
                 && parent
@@ -226,11 +233,13 @@ impl Rpc {
             {
                 continue;
             }
+
             let mut value = given.unwrap_or_else(|| default.clone());
             if let (Some(parse), Value::String(text)) = (parser, &mut value) {
                 *text = parse(text)
                     .map_err(|why| Problem::invalid(format!("`{}`: {why}", field.name)))?;
             }
+
             let target = match parent {
                 Some(parent) => request
                     .get_field_mut(parent)
@@ -240,14 +249,27 @@ impl Rpc {
             };
             input::set(target, field, &value).map_err(Problem::invalid)?;
         }
-        let is_confirmed = query.get("confirm").map_or(Ok(false), |text| text.parse());
-        let is_confirmed =
-            is_confirmed.map_err(|_| Problem::invalid("`confirm`: expected true or false"))?;
+
+        let is_confirmed: bool = match query.get("confirm") {
+            Some(text) => text
+                .parse()
+                .map_err(|_| Problem::invalid("`confirm`: expected true or false"))?,
+            None => false,
+        };
         match self.risk {
             Some(risk) if !is_confirmed && !request.has_field_by_name("dry_run") => {
                 Err(Problem::unconfirmed(risk))
             }
             _ => Ok(request),
         }
+    }
+}
+
+/// The JSON value of a query parameter. Text that does not parse stays a string, which `input::set` then refuses with
+/// a message that names the field.
+fn query_value(form: &Form, text: &str) -> Value {
+    match form {
+        Form::Bool | Form::Number if text != "null" => text.parse().unwrap_or(json!(text)),
+        _ => json!(text),
     }
 }

@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 use super::field::{Field, Form, NEVER, fields};
 use super::resource;
 
+/// The comment above an element of a `.proto` file, on one line.
 pub(super) fn comment(file: &FileDescriptor, path: &[i32]) -> String {
     let mut locations = file
         .file_descriptor_proto()
@@ -21,33 +22,32 @@ pub(super) fn comment(file: &FileDescriptor, path: &[i32]) -> String {
 
 /// In a request, every field is optional and no other is allowed.
 pub(super) fn request<'a>(members: impl IntoIterator<Item = &'a Field>) -> Value {
-    let mut nested = |kind: &MessageDescriptor| {
-        let mut schema = request(&fields(kind));
-        if resource::of(kind).is_some() {
-            schema["properties"][resource::KEY] = json!({ "description": "Ignored." });
-        }
-        schema
-    };
-    let property = |field: &Field| (field.name.clone(), of_field(field, true, &mut nested));
-    let properties = Value::from_iter(members.into_iter().map(property));
+    let mut properties = json!({});
+    for field in members {
+        properties[&field.name] = of_field(field, true, &mut nested_request);
+    }
     json!({ "type": "object", "properties": properties, "additionalProperties": false })
+}
+
+fn nested_request(kind: &MessageDescriptor) -> Value {
+    let mut schema = request(&fields(kind));
+    if resource::of(kind).is_some() {
+        schema["properties"][resource::KEY] = json!({ "description": "Ignored." });
+    }
+    schema
 }
 
 /// In a response, every field is present and later releases may add more.
 pub(super) fn response(members: &[Field], generator: &mut SchemaGenerator) -> Value {
     let mut reference = |kind: &MessageDescriptor| reference(kind, generator);
-    let properties = Value::from_iter(members.iter().map(|field| {
+    let mut properties = json!({});
+    for field in members {
         let is_plain =
             field.proto.is_list() || matches!(field.form, Form::Bool | Form::Text | Form::Number);
-        (
-            &field.name,
-            of_field(
-                field,
-                field.proto.supports_presence() || !is_plain,
-                &mut reference,
-            ),
-        )
-    }));
+        let is_nullable = field.proto.supports_presence() || !is_plain;
+        properties[&field.name] = of_field(field, is_nullable, &mut reference);
+    }
+
     let required = Vec::from_iter(members.iter().map(|field| &field.name));
     json!({ "type": "object", "properties": properties, "required": required })
 }
@@ -59,6 +59,7 @@ pub(super) fn reference(kind: &MessageDescriptor, generator: &mut SchemaGenerato
         for name in resource.deprecated {
             schema["properties"][name]["deprecated"] = true.into();
         }
+
         for (name, property) in (resource.schema)(generator)["properties"]
             .as_object()
             .into_iter()
@@ -73,6 +74,7 @@ pub(super) fn reference(kind: &MessageDescriptor, generator: &mut SchemaGenerato
             }
         }
     }
+
     let name = format!("v1.{}", kind.name());
     generator.definitions_mut().insert(name.clone(), schema);
     json!({ "$ref": format!("#/components/schemas/{name}") })
@@ -109,14 +111,18 @@ fn of_field(
         }
         Form::Message(message) => of_message(message),
     };
+
     if field.proto.is_list() {
         schema = json!({ "type": "array", "items": schema });
     }
+
+    // A reference has no `type` to extend, and an `enum` would still exclude null.
     if is_nullable && (schema["type"].is_null() || schema["enum"].is_array()) {
         schema = json!({ "anyOf": [schema, { "type": "null" }] });
     } else if is_nullable {
         schema["type"] = json!([schema["type"], "null"]);
     }
+
     schema["description"] = description(field).into();
     schema
 }
@@ -152,6 +158,7 @@ fn description(field: &Field) -> String {
             ("Unspecified", "Null"),
         ],
     };
+
     let text = comment(&field.proto.parent_file(), field.proto.path());
     edits
         .iter()

@@ -41,6 +41,7 @@ impl Rpc {
                 .headers
                 .push((LAST_EVENT_ID, "Resumes after the event with this `id`."));
         }
+
         route.responses.push((
             EVENTS,
             Box::new(move |generator| {
@@ -60,20 +61,19 @@ async fn watch(
     mut request: DynamicMessage,
 ) -> Result<Response, Problem> {
     let after = method.input().get_field_by_name("after");
-    if let (Some(after), Some(id)) = (
-        &after,
-        call.headers.get(LAST_EVENT_ID).filter(|id| !id.is_empty()),
-    ) {
-        let invalid =
-            || Problem::invalid("invalid Last-Event-ID; pass the `id` of an event unchanged");
-        request.set_field(
-            after,
-            id.to_str()
-                .ok()
-                .and_then(|id| parse_id(after, id))
-                .ok_or_else(invalid)?,
-        );
+    if let Some(after) = &after
+        && let Some(id) = call.headers.get(LAST_EVENT_ID)
+        && !id.is_empty()
+    {
+        let Some(start) = id.to_str().ok().and_then(|id| parse_id(after, id)) else {
+            return Err(Problem::invalid(
+                "invalid Last-Event-ID; pass the `id` of an event unchanged",
+            ));
+        };
+        request.set_field(after, start);
     }
+
+    // An event's ID comes from the response's field that has the same type as `after`.
     let position = after.and_then(|after| {
         method
             .output()
@@ -81,19 +81,21 @@ async fn watch(
             .find(|field| field.kind() == after.kind())
     });
     let (first, rest) = grpc::send(&call.access.for_streams(), &method, &request).await?;
-    // The store repeats its position twice a second.
+
+    // The store repeats its position twice a second. Drop the repetitions.
     let mut last_position = None;
     let pieces = stream::iter([Ok(first)])
         .chain(rest)
         .try_filter(move |piece| {
             let position = is_position(piece).then(|| piece.clone());
-            ready(
-                std::mem::replace(&mut last_position, position.clone()) != position
-                    || position.is_none(),
-            )
+            let is_repeated = position.is_some() && position == last_position;
+            last_position = position;
+            ready(!is_repeated)
         });
+
     Ok(respond(pieces.map(move |piece| {
-        let (piece, mut event) = (piece?, Event::default());
+        let piece = piece?;
+        let mut event = Event::default();
         if let Some(id) = position
             .as_ref()
             .and_then(|position| format_id(&piece.get_field(position)))
@@ -130,29 +132,33 @@ fn parse_id(after: &FieldDescriptor, id: &str) -> Option<Proto> {
 }
 
 fn respond(events: impl Stream<Item = Result<Event, Problem>> + 'static) -> Response {
-    let failed = |problem: Problem| {
-        Event::default()
-            .event("problem")
-            .data(problem.into_json().to_string())
-    };
     let events = SendWrapper::new(
-        events.map(move |event| Ok::<_, Infallible>(event.unwrap_or_else(failed))),
+        events.map(|event| Ok::<_, Infallible>(event.unwrap_or_else(problem_event))),
     );
+
     // Without this header, nginx holds events back.
     let response = (
         [("x-accel-buffering", "no")],
         Sse::new(events).keep_alive(KeepAlive::new()),
     )
         .into_response();
+
     // Some clients raise an empty event for the blank line after a keepalive comment.
-    let trim = |bytes: Bytes| {
-        if bytes == ":\n\n" {
-            bytes.slice(..2)
-        } else {
-            bytes
-        }
-    };
-    response.map(|body| Body::from_stream(body.into_data_stream().map_ok(trim)))
+    response.map(|body| Body::from_stream(body.into_data_stream().map_ok(trim_keepalive)))
+}
+
+fn problem_event(problem: Problem) -> Event {
+    Event::default()
+        .event("problem")
+        .data(problem.into_json().to_string())
+}
+
+fn trim_keepalive(bytes: Bytes) -> Bytes {
+    if bytes == ":\n\n" {
+        bytes.slice(..2)
+    } else {
+        bytes
+    }
 }
 
 /// Sends what `leasehold trace` prints, and like it follows the leader.
@@ -165,6 +171,7 @@ pub(super) async fn trace(
     let client = TracedClient::try_from(&client.unwrap_or_default()).map_err(|_| {
         Problem::invalid("select a client with `duid`, `link_layer`, `peer` or `line`")
     })?;
+
     let (mut sender, lines) = futures::channel::mpsc::channel(16);
     let tracing = async move {
         let send = async |line: &Line| {
@@ -176,6 +183,7 @@ pub(super) async fn trace(
                 .await
                 .map_err(Failure::other)
         };
+
         let span = Duration::from_millis(span_ms);
         if let Err(failure) = each_line(&call.access.for_streams(), Some(client), span, send).await
         {
@@ -183,6 +191,7 @@ pub(super) async fn trace(
         }
         stream::empty()
     };
+
     // The body drives the trace, which therefore ends when the client disconnects.
     let mut events = stream::select(lines, tracing.flatten_stream()).boxed_local();
     let first = events.try_next().await?;
@@ -205,6 +214,7 @@ pub(super) async fn backup(call: Call) -> Result<Response, Problem> {
         .access
         .call(async |mut store| store.status(v1::StatusRequest { stale }).await)
         .await?;
+
     let request = v1::BackupRequest {
         at_least_index: if stale { 0 } else { status.applied_index },
         history,
@@ -214,6 +224,7 @@ pub(super) async fn backup(call: Call) -> Result<Response, Problem> {
         .for_streams()
         .call(async |mut store| store.backup(request).await)
         .await?;
+
     let headers = [
         (header::CONTENT_TYPE, BYTES),
         (
@@ -221,9 +232,6 @@ pub(super) async fn backup(call: Call) -> Result<Response, Problem> {
             "attachment; filename=leasehold.backup",
         ),
     ];
-    Ok((
-        headers,
-        Body::from_stream(pieces.map_ok(|piece| piece.octets)),
-    )
-        .into_response())
+    let body = Body::from_stream(pieces.map_ok(|piece| piece.octets));
+    Ok((headers, body).into_response())
 }

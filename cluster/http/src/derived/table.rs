@@ -189,7 +189,7 @@ fn credentials() -> Vec<Route> {
     ]
 }
 
-/// The `address` of a delegated lease has a length, and callers pass it on as it is.
+/// Treats an `address` with a length as `prefix`, because callers copy the `address` of a delegated lease as it is.
 fn address_as_prefix(query: &mut Query) {
     if let Some(address) = query.remove("address") {
         let is_prefix = address.contains('/') && !query.contains_key("prefix");
@@ -200,8 +200,9 @@ fn address_as_prefix(query: &mut Query) {
 
 /// Keeps a token that is given by mistake out of the audit log.
 fn token_id(text: &str) -> Result<String, String> {
-    let is_id = text.bytes().all(|byte| byte.is_ascii_hexdigit());
-    is_id
-        .then(|| text.to_ascii_lowercase())
-        .ok_or_else(|| "expected an ID from GET /v1/tokens".to_owned())
+    if text.bytes().all(|byte| byte.is_ascii_hexdigit()) {
+        Ok(text.to_ascii_lowercase())
+    } else {
+        Err("expected an ID from GET /v1/tokens".to_owned())
+    }
 }

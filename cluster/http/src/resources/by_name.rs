@@ -45,10 +45,9 @@ async fn pool(call: Call) -> Result<Json<serde_json::Value>, Problem> {
         .access
         .call(async |mut store| store.list_pools(request).await)
         .await?;
-    let pool = pool_named(&response.pools, call.path());
-    Ok(Json(
-        Wire(pool.ok_or_else(|| missing(&call, "pool"))?).at(response.cluster_time_ms),
-    ))
+
+    let pool = pool_named(&response.pools, call.path()).ok_or_else(|| missing(&call, "pool"))?;
+    Ok(Json(Wire(pool).at(response.cluster_time_ms)))
 }
 
 async fn frontend(call: Call) -> Result<Json<Wire<v1::FrontendInfo>>, Problem> {
@@ -61,12 +60,12 @@ async fn frontend(call: Call) -> Result<Json<Wire<v1::FrontendInfo>>, Problem> {
         .call(async |mut store| store.list_frontends(request).await)
         .await?
         .frontends;
+
     let latest = sessions
         .into_iter()
-        .rfind(|session| session.name.eq_ignore_ascii_case(call.path()));
-    Ok(Json(Wire(
-        latest.ok_or_else(|| missing(&call, "frontend"))?,
-    )))
+        .rfind(|session| session.name.eq_ignore_ascii_case(call.path()))
+        .ok_or_else(|| missing(&call, "frontend"))?;
+    Ok(Json(Wire(latest)))
 }
 
 async fn node(call: Call) -> Result<Json<Wire<v1::StoreNodeInfo>>, Problem> {
@@ -78,13 +77,12 @@ async fn node(call: Call) -> Result<Json<Wire<v1::StoreNodeInfo>>, Problem> {
         .call(async |mut store| store.list_store_nodes(request).await)
         .await?
         .nodes;
-    // While a node is being replaced, two have its name.
-    let named = nodes
+
+    // While a node is being replaced, two have its name. Prefer the one that is reachable.
+    let node = nodes
         .into_iter()
-        .filter(|node| node.name.eq_ignore_ascii_case(call.path()));
-    Ok(Json(Wire(
-        named
-            .max_by_key(|node| node.reachable)
-            .ok_or_else(|| missing(&call, "node"))?,
-    )))
+        .filter(|node| node.name.eq_ignore_ascii_case(call.path()))
+        .max_by_key(|node| node.reachable)
+        .ok_or_else(|| missing(&call, "node"))?;
+    Ok(Json(Wire(node)))
 }

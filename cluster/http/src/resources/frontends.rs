@@ -58,7 +58,9 @@ struct FrontendChange {
 
 async fn add(call: Call) -> Result<Json<FrontendChange>, Problem> {
     let name = FrontendId::new(call.path()).map_err(Problem::invalid)?;
-    let (AddFrontend { relationships }, mut change) = (call.json()?, FrontendChange::default());
+    let AddFrontend { relationships } = call.json()?;
+
+    let mut change = FrontendChange::default();
     let mut warn = |warning| change.warnings.push(warning);
     (change.changed, _) =
         membership::add(&call.access, name.as_str(), &relationships, &mut warn).await?;
@@ -66,9 +68,13 @@ async fn add(call: Call) -> Result<Json<FrontendChange>, Problem> {
 }
 
 async fn retire(call: Call) -> Result<Json<FrontendChange>, Problem> {
-    let (access, name, query) = (&call.access, call.path(), call.query::<RetireQuery>()?);
+    let access = &call.access;
+    let name = call.path();
+    let query = call.query::<RetireQuery>()?;
+
     let mut change = FrontendChange::default();
     if !membership::check_retirement(access, name).await? {
+        // It has been retired already.
         return Ok(Json(change));
     }
     if !query.confirm {
@@ -76,6 +82,7 @@ async fn retire(call: Call) -> Result<Json<FrontendChange>, Problem> {
             "{name} will hand its clients over and leave the network"
         )));
     }
+
     change.changed = membership::set_draining(access, name, true).await?;
     let mut warn = |warning| change.warnings.push(warning);
     match membership::remove_if_drained(access, name, query.allow_down, &mut warn).await? {

@@ -76,6 +76,7 @@ pub fn read_host(body: &[u8], definitions: &[v1::OptionDefinition]) -> Result<v1
                 "the body is not a JSON object ({error}); send {{}} for the link's ordinary pools"
             )
         })?;
+
     // Database rows have nulls, and lifetimes in seconds.
     fields.retain(|_, value| !value.is_null() && !value.as_array().is_some_and(Vec::is_empty));
     for (key, value) in &mut fields {
@@ -84,6 +85,7 @@ pub fn read_host(body: &[u8], definitions: &[v1::OptionDefinition]) -> Result<v1
             *value = format!("{}s", secs.floor()).into();
         }
     }
+
     let host: HostReservation = call::parse_json(Value::from(fields).to_string().as_bytes())?;
     let name = host.name.clone().unwrap_or_default();
     let mut notation = HostNotation::new(if host.options.is_null() {
@@ -94,6 +96,7 @@ pub fn read_host(body: &[u8], definitions: &[v1::OptionDefinition]) -> Result<v1
     to_wire(host, &mut notation, &name)
 }
 
+/// Converts the store's hosts to the form that this API shows.
 pub(super) async fn resources(
     access: &StoreAccess,
     stale: bool,
@@ -123,6 +126,7 @@ fn to_wire(
     if given.mac.is_some() && !given.macs.is_empty() {
         return Err("mac: cannot be combined with `macs`; keep only one".to_owned());
     }
+
     given.macs.extend(given.mac.take());
     if matches!(
         given.options,
@@ -132,12 +136,14 @@ fn to_wire(
             r#"options: expected an object such as {"dns_servers": ["2001:db8::53"]}"#.to_owned(),
         );
     }
+
     let mut host = v1::Host {
         name: name.to_owned(),
         ..Default::default()
     };
     for (key, value) in json!(given).as_object().into_iter().flatten() {
         match key.as_str() {
+            // Responses have these keys, but they are not settings.
             "resolved" | "source" | "client" | "state" => {}
             "inventory" => host.inventory = given.inventory.clone().unwrap_or_default(),
             "macs" => set_value(notation, &mut host, "link_layer", value)?,
@@ -204,33 +210,32 @@ async fn list(call: Call) -> Result<impl IntoResponse, Problem> {
     let at = at
         .map_err(|why| Problem::invalid(format!("address: {why}")))?
         .map(Into::into);
+
     // The store's pages have a fixed size, so a cursor also says how much of one to skip.
-    let (of_file, after, mut skip): (u64, String, usize) = cursor
-        .as_deref()
-        .map(call::position)
-        .transpose()?
-        .unwrap_or_default();
+    let (of_file, after, mut skip): (u64, String, usize) = match &cursor {
+        Some(cursor) => call::position(cursor)?,
+        None => (0, String::new(), 0),
+    };
     let from = Some(v1::HostsPosition { of_file, after });
+
     let mac = mac
         .as_deref()
         .map(parse_mac)
         .transpose()
         .map_err(|why| Problem::invalid(format!("mac: {why}")))?;
-    let (link, mac) = (
-        link.unwrap_or_default(),
-        mac.map(|mac| mac.0).unwrap_or_default(),
-    );
     let mut request = v1::ListHostsRequest {
         stale,
         at,
         from,
-        link,
-        mac,
+        link: link.unwrap_or_default(),
+        mac: mac.map(|mac| mac.0).unwrap_or_default(),
         names: Vec::new(),
         sources: parse_sources(source.as_deref().unwrap_or_default())?,
     };
-    let (limit, mut found, mut next_cursor) =
-        (call::limit(limit)?, Vec::<v1::HostInfo>::new(), None);
+    let limit = call::limit(limit)?;
+
+    let mut found = Vec::<v1::HostInfo>::new();
+    let mut next_cursor = None;
     while next_cursor.is_none()
         && let Some(from) = request.from.clone()
     {
@@ -239,6 +244,7 @@ async fn list(call: Call) -> Result<impl IntoResponse, Problem> {
             .call(async |mut store| store.list_hosts(request.clone()).await)
             .await?;
         page.hosts.retain(|info| request.selects(info));
+
         let mut hosts = page
             .hosts
             .into_iter()
@@ -250,6 +256,9 @@ async fn list(call: Call) -> Result<impl IntoResponse, Problem> {
                 .take(limit - found.len())
                 .map(|(_, info)| info),
         );
+
+        // If the page has more, continue after the name of the last host, past all those of the
+        // network file. Within that file, continue at an offset from the start of this page.
         next_cursor = hosts.next().map(|(at, _)| match found.last() {
             Some(v1::HostInfo {
                 host: Some(last),
@@ -260,6 +269,7 @@ async fn list(call: Call) -> Result<impl IntoResponse, Problem> {
         });
         request.from = page.next;
     }
+
     Ok(Json(Page {
         items: resources(&call.access, stale, found).await?,
         next_cursor,
@@ -276,11 +286,10 @@ pub(super) async fn find(
         names: vec![name.to_owned()],
         ..Default::default()
     };
-    Ok(access
+    let mut response = access
         .call(async |mut store| store.list_hosts(request.clone()).await)
-        .await?
-        .hosts
-        .pop())
+        .await?;
+    Ok(response.hosts.pop())
 }
 
 fn not_found(name: &str) -> Problem {
@@ -289,13 +298,11 @@ fn not_found(name: &str) -> Problem {
 
 /// Identifies the settings of a host, which is all that the conditions of a write compare.
 fn digest(info: &v1::HostInfo) -> String {
-    hex(&Sha256::digest(
-        v1::HostInfo {
-            state: 0,
-            ..info.clone()
-        }
-        .encode_to_vec(),
-    )[..16])
+    let settings = v1::HostInfo {
+        state: 0,
+        ..info.clone()
+    };
+    hex(&Sha256::digest(settings.encode_to_vec())[..16])
 }
 
 fn etag(info: &v1::HostInfo) -> String {
@@ -307,10 +314,10 @@ async fn get(call: Call) -> Result<impl IntoResponse, Problem> {
     let info = find(&call.access, &call.path().to_lowercase(), stale)
         .await?
         .ok_or_else(|| not_found(call.path()))?;
-    Ok((
-        [(ETAG, etag(&info))],
-        Json(resources(&call.access, stale, vec![info]).await?.pop()),
-    ))
+
+    let headers = [(ETAG, etag(&info))];
+    let host = resources(&call.access, stale, vec![info]).await?.pop();
+    Ok((headers, Json(host)))
 }
 
 fn is_conditional(call: &Call) -> bool {
@@ -322,12 +329,16 @@ async fn expected(call: &Call) -> Result<Option<v1::Host>, Problem> {
     if !is_conditional(call) {
         return Ok(None);
     }
-    let (name, current) = (call.path(), find(&call.access, call.path(), false).await?);
+
+    let name = call.path();
+    let current = find(&call.access, name, false).await?;
+
     let digest = current.as_ref().map(digest);
     let matches = |header| {
         let mut tags = conditions::tags(&call.headers, header).into_iter();
         digest.is_some() && tags.any(|tag| tag == "*" || tag.split('-').next() == digest.as_deref())
     };
+
     if call.headers.contains_key(IF_MATCH) && !matches(IF_MATCH) {
         return Err(Problem::precondition_failed(format!(
             "host `{name}` has changed since it was read: read it again"
@@ -363,13 +374,17 @@ impl HostOutcome {
                 HostRefusal::Unspecified | HostRefusal::Aborted => Problem::refused(detail),
             });
         }
+
         let waits = after_change(access, answer.waiting).await;
-        let unknown =
-            || vec!["the change may not be in effect yet; see /v1/reservation-waits".to_owned()];
+        let warnings = match waits {
+            Some(waits) => waits.iter().map(WaitView::line).collect(),
+            None => {
+                vec!["the change may not be in effect yet; see /v1/reservation-waits".to_owned()]
+            }
+        };
         Ok(Self {
             changed: result.change() != v1::HostChange::Unchanged,
-            warnings: waits
-                .map_or_else(unknown, |waits| waits.iter().map(WaitView::line).collect()),
+            warnings,
         })
     }
 }
@@ -390,10 +405,12 @@ struct PutQuery {
 }
 
 async fn put(call: Call) -> Result<impl IntoResponse, Problem> {
-    let (PutQuery { allow_lease_loss }, given) = (call.query()?, call.json::<HostReservation>()?);
+    let PutQuery { allow_lease_loss } = call.query()?;
+    let given = call.json::<HostReservation>()?;
     let mut notation = notation_for(&call.access, false, !given.options.is_null()).await?;
     let host =
         to_wire(given, &mut notation, call.path()).map_err(|why| Problem::invalid(reword(&why)))?;
+
     let request = v1::PutHostsRequest {
         hosts: vec![host.clone()],
         replace: !is_conditional(&call),
@@ -405,11 +422,13 @@ async fn put(call: Call) -> Result<impl IntoResponse, Problem> {
         .access
         .call(async |mut store| store.put_hosts(request.clone()).await)
         .await?;
+
     let outcome = HostOutcome::new(&call.access, answer).await;
     if outcome.is_err() {
         // Losing a race to create the host is a failed condition too.
         expected(&call).await?;
     }
+
     let mut outcome = outcome?;
     outcome
         .warnings
@@ -426,6 +445,7 @@ async fn delete(call: Call) -> Result<impl IntoResponse, Problem> {
     if is_conditional(&call) && request.expected.is_none() {
         return Err(not_found(call.path()));
     }
+
     let answer = call
         .access
         .call(async |mut store| store.remove_hosts(request.clone()).await)

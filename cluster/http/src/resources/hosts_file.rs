@@ -99,16 +99,13 @@ impl From<ImportReport> for HostImport {
             ..
         }: ImportReport,
     ) -> Self {
-        let warning = |Warning { line, message }| match line {
-            Some(line) => format!("line {line}: {message}"),
-            None => reword_confirmation(&message),
-        };
         for row in &mut totals.refused {
             row.reason = reword(&row.reason);
         }
         if let Some(held) = &mut held_removals {
             held.message = reword_confirmation(&held.message);
         }
+
         Self {
             held_removals,
             changed: totals.added + totals.changed + totals.removed > 0,
@@ -120,12 +117,20 @@ impl From<ImportReport> for HostImport {
             skipped: totals.skipped,
             refused_count: totals.refused_count,
             refused: totals.refused,
-            warnings: warnings.into_iter().map(warning).collect(),
+            warnings: warnings.into_iter().map(warning_text).collect(),
             changes: changes.into_iter().flatten().take(LISTED_MAX).collect(),
         }
     }
 }
 
+fn warning_text(Warning { line, message }: Warning) -> String {
+    match line {
+        Some(line) => format!("line {line}: {message}"),
+        None => reword_confirmation(&message),
+    }
+}
+
+/// Replaces the command's flag with this API's parameter, in a message that both share.
 fn reword_confirmation(message: &str) -> String {
     message.replace("--confirm-removals ", "confirm_removals=")
 }
@@ -141,6 +146,7 @@ fn check_lines(text: &str) -> Result<(), Problem> {
             detail,
         ));
     }
+
     // `curl -d` removes line breaks, which would leave a long header and nothing to import.
     if !text.contains(['\n', '\r']) && !text.trim_start().starts_with(['[', '{']) {
         return Err(Problem::invalid(
@@ -165,6 +171,7 @@ async fn import(call: Call) -> Result<impl IntoResponse, Problem> {
     if confirm_removals.is_some() && sync.is_none() {
         return Err(Problem::invalid("confirm_removals: requires `sync`"));
     }
+
     let sync = sync.map(|source| SyncOptions {
         source,
         adopt,
@@ -177,9 +184,11 @@ async fn import(call: Call) -> Result<impl IntoResponse, Problem> {
         refuse_lease_loss: !allow_lease_loss,
         sync,
     };
+
     let work = move || -> Result<HostImport, Problem> {
         let (text, is_guessed) = spreadsheet_text(&body).map_err(Problem::invalid)?;
         check_lines(&text)?;
+
         let import =
             tokio::time::timeout(TIMEOUT, hosts::import(&access, &text, is_guessed, &options));
         let report = Handle::current().block_on(import).map_err(|_| {
@@ -189,8 +198,10 @@ async fn import(call: Call) -> Result<impl IntoResponse, Problem> {
         })?;
         Ok(report?.into())
     };
+
     let report = call::blocking(work).await??;
-    // An error status, so that a script does not overlook the refused rows.
+
+    // These are errors, so that a script does not overlook the refused rows or the held removals.
     if report.refused_count > 0 && !dry_run {
         let detail = "some rows were refused, and any others were imported; see `report.refused`";
         return Err(
@@ -212,6 +223,7 @@ async fn import(call: Call) -> Result<impl IntoResponse, Problem> {
 async fn export(call: Call) -> Result<impl IntoResponse, Problem> {
     let Stale { stale } = call.query()?;
     let notation = hosts::notation(&call.access, stale).await?;
+
     let start = (call.access, Some(v1::HostsPosition::default()));
     let pages = stream::try_unfold(start, move |(access, from)| async move {
         if from.is_none() {
@@ -227,6 +239,7 @@ async fn export(call: Call) -> Result<impl IntoResponse, Problem> {
             .await;
         page.map(|page| Some((page.hosts, (access, page.next))))
     });
+
     let rows = pages.map_ok(move |page| {
         let stored = page
             .into_iter()

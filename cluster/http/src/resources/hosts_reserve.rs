@@ -39,10 +39,13 @@ struct ReservedLease {
 }
 
 async fn reserve(call: Call) -> Result<impl IntoResponse, Problem> {
-    let (ReserveQuery { name }, access) = (call.query()?, &call.access);
+    let ReserveQuery { name } = call.query()?;
+    let access = &call.access;
+
     let info = leases::find(&call, false).await?;
     let (name, response) = lease::reserve(access, info, name).await?;
     let outcome = HostOutcome::new(access, response).await?;
+
     let stored = Vec::from_iter(hosts::find(access, &name, false).await?);
     Ok(Json(ReservedLease {
         outcome,

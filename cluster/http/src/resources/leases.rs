@@ -130,13 +130,8 @@ struct Filter {
 fn any_case<'de, D: Deserializer<'de>, T: Deserialize<'de>>(
     from: D,
 ) -> Result<Option<T>, D::Error> {
-    T::deserialize(
-        String::deserialize(from)?
-            .to_lowercase()
-            .replace('-', "_")
-            .into_deserializer(),
-    )
-    .map(Some)
+    let name = String::deserialize(from)?.to_lowercase().replace('-', "_");
+    T::deserialize(name.into_deserializer()).map(Some)
 }
 
 #[derive(Deserialize, JsonSchema)]
@@ -172,6 +167,7 @@ struct Paging {
     count: bool,
 }
 
+/// Parses an optional query parameter. The error starts with its name.
 fn parameter<T>(
     name: &str,
     text: Option<String>,
@@ -199,6 +195,7 @@ fn selection(call: &Call) -> Result<v1::ListLeasesRequest, Problem> {
     let duid = parameter("duid", duid, parse_duid)?
         .map(|duid| duid.as_bytes().to_vec())
         .unwrap_or_default();
+
     Ok(v1::ListLeasesRequest {
         stale,
         link: link.unwrap_or_default(),
@@ -219,10 +216,8 @@ async fn list(call: Call) -> Result<impl IntoResponse, Problem> {
         cursor,
         count,
     } = call.query()?;
-    let (limit, after) = (
-        call::limit(limit)?,
-        cursor.as_deref().map(call::position).transpose()?,
-    );
+    let limit = call::limit(limit)?;
+    let after = cursor.as_deref().map(call::position).transpose()?;
     let after = parameter("cursor", after, |text| {
         text.parse::<Prefix>().map_err(|why| why.to_string())
     })?;
@@ -230,6 +225,7 @@ async fn list(call: Call) -> Result<impl IntoResponse, Problem> {
         after: after.map(Into::into),
         ..selection(&call)?
     };
+
     let mac = (!request.mac.is_empty()).then(|| Needle::only(Field::Mac, &request.mac));
     let is_wanted = |info: &v1::LeaseInfo| {
         let prefix = info
@@ -242,6 +238,7 @@ async fn list(call: Call) -> Result<impl IntoResponse, Problem> {
                 .as_ref()
                 .is_none_or(|mac| mac.matches_exactly(&Identifiers::of_info(info)))
     };
+
     let read = async |sent_max| {
         let request = v1::ListLeasesRequest {
             limit: sent_max,
@@ -249,7 +246,8 @@ async fn list(call: Call) -> Result<impl IntoResponse, Problem> {
         };
         let page = call.access.call(async |mut store| {
             let mut stream = store.list_leases(request.clone()).await?.into_inner();
-            let (mut items, mut sent) = (Vec::new(), 0);
+            let mut items = Vec::new();
+            let mut sent = 0;
             while let Some(info) = stream.message().await?
                 && items.len() <= limit
             {
@@ -262,13 +260,17 @@ async fn list(call: Call) -> Result<impl IntoResponse, Problem> {
         });
         page.await
     };
+
+    // One lease more than the limit shows whether there is another page.
     let (mut items, sent) = read(u32::try_from(limit + 1).unwrap_or(0)).await?;
-    // Older releases ignore some filters, and so reach the limit too early.
+    // Older releases ignore some filters, and so reach the limit too early. Ask them again without a limit.
     if items.len() < sent {
         (items, _) = read(0).await?;
     }
+
     let next_cursor = (items.len() > limit).then(|| call::cursor(&items[limit - 1].address));
     items.truncate(limit);
+
     let mut total = None;
     if count {
         let request = v1::PageLeasesRequest {
@@ -276,13 +278,13 @@ async fn list(call: Call) -> Result<impl IntoResponse, Problem> {
             page_size: 1,
             page_token: Vec::new(),
         };
-        total = Some(
-            call.access
-                .call(async |mut store| store.page_leases(request.clone()).await)
-                .await?
-                .total,
-        );
+        let page = call
+            .access
+            .call(async |mut store| store.page_leases(request.clone()).await)
+            .await?;
+        total = Some(page.total);
     }
+
     Ok(Json(ClientLeasePage {
         page: Page { items, next_cursor },
         total,
@@ -337,10 +339,12 @@ pub(super) async fn find(call: &Call, stale: bool) -> Result<v1::LeaseInfo, Prob
         address: target(call)?.0.octets().to_vec(),
     };
     let expected = parameter("duid", call.query::<ExpectedClient>()?.duid, parse_duid)?;
+
     let info = call
         .access
         .call(async |mut store| store.find_lease(request.clone()).await)
         .await?;
+
     let holder = info
         .lease
         .as_ref()
@@ -362,9 +366,9 @@ async fn check_client(call: &Call) -> Result<(), Problem> {
 }
 
 async fn get(call: Call) -> Result<Json<ClientLease>, Problem> {
-    Ok(Json(ClientLease::from(
-        &find(&call, call.query::<Stale>()?.stale).await?,
-    )))
+    let Stale { stale } = call.query()?;
+    let info = find(&call, stale).await?;
+    Ok(Json(ClientLease::from(&info)))
 }
 
 /// The address in the path, provided that it still belongs to the expected client.
@@ -375,9 +379,8 @@ async fn checked_address(call: &Call) -> Result<Ipv6Addr, Problem> {
 
 async fn end(call: Call) -> Result<Json<ClientLease>, Problem> {
     let address = checked_address(&call).await?;
-    Ok(Json(ClientLease::from(
-        &lease::end(&call.access, address).await?,
-    )))
+    let info = lease::end(&call.access, address).await?;
+    Ok(Json(ClientLease::from(&info)))
 }
 
 #[derive(Deserialize, JsonSchema)]
@@ -394,16 +397,14 @@ async fn quarantine(call: Call) -> Result<Json<ClientLease>, Problem> {
         parse_quarantine_ms,
     )?;
     let address = checked_address(&call).await?;
-    Ok(Json(ClientLease::from(
-        &lease::quarantine(&call.access, address, for_ms).await?,
-    )))
+    let info = lease::quarantine(&call.access, address, for_ms).await?;
+    Ok(Json(ClientLease::from(&info)))
 }
 
 async fn unquarantine(call: Call) -> Result<Json<ClientLease>, Problem> {
     let address = checked_address(&call).await?;
-    Ok(Json(ClientLease::from(
-        &lease::unquarantine(&call.access, address).await?,
-    )))
+    let info = lease::unquarantine(&call.access, address).await?;
+    Ok(Json(ClientLease::from(&info)))
 }
 
 #[derive(Deserialize, JsonSchema)]
@@ -420,6 +421,7 @@ async fn free(call: Call) -> Result<Json<ClientLease>, Problem> {
             "if a client is still using {address}, it may be assigned twice"
         )));
     }
+
     check_client(&call).await?;
     let request = v1::FreeLeaseRequest {
         address: address.octets().to_vec(),

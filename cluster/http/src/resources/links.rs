@@ -107,12 +107,11 @@ struct ListQuery {
 
 async fn list(call: Call) -> Result<Json<Page<Link>>, Problem> {
     let query: ListQuery = call.query()?;
-    let first: String = query
-        .cursor
-        .as_deref()
-        .map(position)
-        .transpose()?
-        .unwrap_or_default();
+    let first: String = match &query.cursor {
+        Some(cursor) => position(cursor)?,
+        None => String::new(),
+    };
+
     let mut links = links::fetch(&call.access, query.stale)
         .await?
         .split_off(&first)
@@ -138,10 +137,8 @@ async fn get(call: Call) -> Result<impl IntoResponse, Problem> {
     let link = blocking(move || written_link(&source.files, &name))
         .await?
         .map_err(Problem::refused)?;
-    Ok((
-        source.tag.header(),
-        Json(link.ok_or_else(|| missing(call.path()))?),
-    ))
+    let link = link.ok_or_else(|| missing(call.path()))?;
+    Ok((source.tag.header(), Json(link)))
 }
 
 async fn put(call: Call) -> Result<Json<NetworkChange>, Problem> {
@@ -151,6 +148,7 @@ async fn put(call: Call) -> Result<Json<NetworkChange>, Problem> {
             "the body is empty; send the link as a JSON object",
         ));
     }
+
     check_upload_size([&*String::from_utf8_lossy(&call.body)]).map_err(Problem::invalid)?;
     let LinkTable(link) = call.json()?;
     apply(&call, async || draft(&call, Some(link.clone())).await).await
@@ -160,11 +158,11 @@ async fn delete(call: Call) -> Result<Json<NetworkChange>, Problem> {
     apply(&call, async || draft(&call, None).await).await
 }
 
+/// Edits the active source. `None` removes the link.
 async fn draft(call: &Call, link: Option<Map<String, Value>>) -> Result<Draft, Problem> {
-    let (base, name) = (
-        Source::fetch(&call.access, 0, false).await?,
-        call.path().to_owned(),
-    );
+    let base = Source::fetch(&call.access, 0, false).await?;
+    let name = call.path().to_owned();
+
     blocking(move || {
         let existed = written_link(&base.files, &name)
             .map_err(Problem::refused)?
@@ -175,16 +173,14 @@ async fn draft(call: &Call, link: Option<Map<String, Value>>) -> Result<Draft, P
             (true, Some(_)) => format!("link {name} changed"),
             (true, None) => format!("link {name} removed"),
         };
+
         let source = edit_link(&base.files, &name, link).map_err(Problem::invalid)?;
-        Draft::edited(
-            source,
-            note,
-            Edit {
-                base,
-                link: Some(name),
-                existed,
-            },
-        )
+        let edit = Edit {
+            base,
+            link: Some(name),
+            existed,
+        };
+        Draft::edited(source, note, edit)
     })
     .await?
 }

@@ -44,6 +44,7 @@ pub(super) fn routes() -> Vec<Route> {
             .accepts("application/toml")
             .body_max(BODY_MAX)
     };
+
     vec![
         read(Route::new(
             "GET /v1/network",
@@ -144,6 +145,18 @@ struct FileProblem {
     is_warning: bool,
 }
 
+impl From<&ConfigError> for FileProblem {
+    fn from(error: &ConfigError) -> Self {
+        Self {
+            file: error.file.display().to_string(),
+            line: error.line,
+            field: error.field.clone(),
+            message: error.message.clone(),
+            is_warning: error.is_warning,
+        }
+    }
+}
+
 async fn get(call: Call) -> Result<Response, Problem> {
     show(&call, 0).await
 }
@@ -162,15 +175,11 @@ async fn show(call: &Call, version: u64) -> Result<Response, Problem> {
     let stored = fetch_version(&call.access, version, call.query::<Stale>()?.stale).await?;
     blocking(move || {
         let view = network_view(&require_valid(Network::from_wire(&stored))?);
-        Ok((
-            Tag {
-                version: stored.version,
-                source: None,
-            }
-            .header(),
-            Json(view),
-        )
-            .into_response())
+        let tag = Tag {
+            version: stored.version,
+            source: None,
+        };
+        Ok((tag.header(), Json(view)).into_response())
     })
     .await?
 }
@@ -186,22 +195,19 @@ async fn source(call: Call) -> Result<Response, Problem> {
         is_generated: generated,
         tag,
     } = Source::fetch(&call.access, version, stale).await?;
+
     match (raw, files.len()) {
         (true, 1) => Ok((tag.header(), files.remove(0).text).into_response()),
         (true, count) => Err(Problem::refused(format!(
             "the network has {count} files; omit `raw`"
         ))),
         (false, _) => {
-            let files = NetworkFile::list(files);
-            Ok((
-                tag.header(),
-                Json(NetworkFiles {
-                    version: tag.version,
-                    files,
-                    generated,
-                }),
-            )
-                .into_response())
+            let body = NetworkFiles {
+                version: tag.version,
+                files: NetworkFile::list(files),
+                generated,
+            };
+            Ok((tag.header(), Json(body)).into_response())
         }
     }
 }
@@ -220,6 +226,7 @@ async fn read(call: &Call) -> Result<Result<Checked<NetworkConfig>, ConfigErrors
         ) {
             return Ok(NetworkConfig::check_text("network.json", &text));
         }
+
         let NetworkFiles { files, .. } = serde_json::from_str(&text).map_err(Problem::invalid)?;
         check_upload_size(files.iter().map(|file| file.text.as_str())).map_err(Problem::invalid)?;
         // Every error repeats the name.
@@ -228,6 +235,7 @@ async fn read(call: &Call) -> Result<Result<Checked<NetworkConfig>, ConfigErrors
                 "files: a name exceeds the limit of {NAME_MAX} bytes"
             )));
         }
+
         let files = files
             .into_iter()
             .map(|NetworkFile { name, text }| v1::SourceFile { name, text });
@@ -247,6 +255,7 @@ async fn put(call: Call) -> Result<Json<NetworkChange>, Problem> {
             edit: None,
             warnings: Vec::new(),
         };
+
         if matches!(&draft.source[..], [only] if is_json(&only.text))
             && let Some(active) = active_network(&call.access).await?
         {
@@ -257,7 +266,8 @@ async fn put(call: Call) -> Result<Json<NetworkChange>, Problem> {
     .await
 }
 
-/// Putting back what GET returned must not replace a source that has comments, so this makes the same changes there.
+/// Applies a network in JSON by making the same changes in the stored source. Otherwise, putting back what GET returned
+/// would replace a source that has comments.
 async fn keep_source(
     access: &StoreAccess,
     active: v1::Network,
@@ -266,46 +276,47 @@ async fn keep_source(
     let Some(wanted) = resolve(access, &active, &draft.file, false).await? else {
         return Ok(draft);
     };
-    let (wanted, mut reached) = (
-        Arc::new(wanted),
-        require_valid(Network::from_wire(&active))?,
-    );
+    let wanted = Arc::new(wanted);
+    let mut reached = require_valid(Network::from_wire(&active))?;
+
     let base = Source::fetch(access, 0, false).await?;
     let has_comments = !base.is_generated && !base.files.iter().all(|file| is_json(&file.text));
-    let (mut source, mut file) = (base.files, None);
+    let mut source = base.files;
+    let mut file = None;
+
     // The JSON has every default. If an edit changes one, such as an MCLT, the next round writes it out.
     for _ in 0..3 {
-        let (wanted, files) = (Arc::clone(&wanted), source.clone());
-        let edit = blocking(move || {
-            if compare(&reached, &wanted).is_empty() {
-                return None;
-            }
-            let [before, after] = [&reached, &wanted].map(|network| json!(network_view(network)));
-            let edited = edit_like(&files, &before, &after).ok();
-            Some(edited.and_then(|files| Some((NetworkConfig::check_files(&files).ok()?, files))))
-        });
-        let (checked, edited) = match (edit.await?, file) {
-            (None, None) => {
+        let wanted = Arc::clone(&wanted);
+        let files = source.clone();
+        let round = blocking(move || edit_towards(&files, &reached, &wanted)).await?;
+
+        let (checked, edited) = match (round, file) {
+            // Nothing changes, so there is no new source to store.
+            (Round::Reached, None) => {
                 return Ok(Draft {
                     source: Vec::new(),
                     ..draft
                 });
             }
-            (None, Some(file)) => {
+            (Round::Reached, Some(file)) => {
                 return Ok(Draft {
                     file,
                     source,
                     ..draft
                 });
             }
-            (Some(Some(edited)), _) if has_comments => edited,
+            (Round::Edited { checked, files }, _) if has_comments => (*checked, files),
             _ => break,
         };
+
         let Some(result) = resolve(access, &active, &checked, false).await? else {
             break;
         };
-        (reached, source, file) = (result, edited, Some(checked));
+        reached = result;
+        source = edited;
+        file = Some(checked);
     }
+
     if has_comments {
         draft.warnings.push(format!(
             "this change cannot be made in the network's TOML source, so the JSON replaces it and its comments. To \
@@ -314,6 +325,39 @@ async fn keep_source(
         ));
     }
     Ok(draft)
+}
+
+/// The result of one attempt to edit a source so that it describes the wanted network.
+enum Round {
+    /// The source already describes that network.
+    Reached,
+    Edited {
+        checked: Box<Checked<NetworkConfig>>,
+        files: Vec<v1::SourceFile>,
+    },
+    /// The edit is impossible, or its result is invalid.
+    Failed,
+}
+
+/// Edits `files`, which describe `reached`, where that network differs from `wanted`.
+fn edit_towards(files: &[v1::SourceFile], reached: &Network, wanted: &Network) -> Round {
+    if compare(reached, wanted).is_empty() {
+        return Round::Reached;
+    }
+
+    let before = json!(network_view(reached));
+    let after = json!(network_view(wanted));
+    let Ok(files) = edit_like(files, &before, &after) else {
+        return Round::Failed;
+    };
+
+    match NetworkConfig::check_files(&files) {
+        Ok(checked) => Round::Edited {
+            checked: Box::new(checked),
+            files,
+        },
+        Err(_) => Round::Failed,
+    }
 }
 
 async fn rollback(call: Call) -> Result<Json<NetworkChange>, Problem> {
@@ -334,28 +378,19 @@ async fn rollback(call: Call) -> Result<Json<NetworkChange>, Problem> {
 }
 
 async fn check(call: Call) -> Result<Json<NetworkCheck>, Problem> {
-    let (CheckQuery { diff }, file) = (call.query()?, read(&call).await?);
-    let mut all = Vec::from_iter(
-        file.as_ref()
-            .map_or_else(|errors| &errors.0, |file| &file.warnings),
-    );
+    let CheckQuery { diff } = call.query()?;
+    let file = read(&call).await?;
+
+    let mut all = match &file {
+        Ok(file) => Vec::from_iter(&file.warnings),
+        Err(errors) => Vec::from_iter(&errors.0),
+    };
     all.sort_by_key(|problem| problem.is_warning);
-    let problems = all.iter().take(PROBLEMS_MAX).map(|&problem| {
-        let ConfigError {
-            file,
-            line,
-            field,
-            message,
-            is_warning,
-        } = problem.clone();
-        FileProblem {
-            file: file.display().to_string(),
-            line,
-            field,
-            message,
-            is_warning,
-        }
-    });
+    let problems = all
+        .iter()
+        .copied()
+        .take(PROBLEMS_MAX)
+        .map(FileProblem::from);
     let more = all.len().saturating_sub(PROBLEMS_MAX);
     let mut result = NetworkCheck {
         valid: file.is_ok(),
@@ -363,6 +398,7 @@ async fn check(call: Call) -> Result<Json<NetworkCheck>, Problem> {
         more,
         differences: None,
     };
+
     if diff
         && let Ok(file) = file
         && let Some(active) = active_network(&call.access).await?

@@ -67,9 +67,11 @@ impl Source {
             version: network.version,
             source: Some(digest(&files)),
         };
+
         if files.is_empty() && version == 0 {
             files = earlier_source(access, network.clone(), stale).await?;
         }
+
         let is_generated = files.is_empty();
         if is_generated {
             let text = blocking(move || as_text(&network)).await??;
@@ -78,6 +80,7 @@ impl Source {
                 text,
             });
         }
+
         Ok(Self {
             files,
             is_generated,
@@ -100,11 +103,13 @@ async fn earlier_source(
         Err(error) if error.code() == tonic::Code::Unimplemented => Vec::new(),
         response => response?.versions,
     };
+
     for info in versions.iter().rev() {
         let files = stored_source(access, info.version, stale).await?;
         if files.is_empty() {
             continue;
         }
+
         let (Ok(file), files) =
             blocking(move || (NetworkConfig::check_files(&files), files)).await?
         else {
@@ -145,7 +150,8 @@ pub(super) async fn resolve(
     file: &Checked<NetworkConfig>,
     stale: bool,
 ) -> Result<Option<Network>, Problem> {
-    let (mut new, active) = (file.config.to_wire_after(Some(active)), active.clone());
+    let mut new = file.config.to_wire_after(Some(active));
+    let active = active.clone();
     keep_joined(access, &mut new, Some(&active), stale).await?;
     blocking(move || resolve_against(&active, new).ok()).await
 }
@@ -168,9 +174,10 @@ impl Tag {
     }
 
     fn parse(text: &str) -> Option<Self> {
-        let (version, source) = text
-            .split_once('-')
-            .map_or((text, None), |(a, b)| (a, Some(b.to_owned())));
+        let (version, source) = match text.split_once('-') {
+            Some((version, source)) => (version, Some(source.to_owned())),
+            None => (text, None),
+        };
         Some(Self {
             version: version.parse().ok().filter(|version| *version > 0)?,
             source,
@@ -186,9 +193,11 @@ impl Tag {
         if given.is_empty() {
             return Ok(None);
         }
+
         let Some(active) = active_network(&call.access).await? else {
             return Ok(None);
         };
+
         let source = digest(&stored_source(&call.access, 0, false).await?);
         let is_active = |tag: &Self| {
             tag.version == active.version && tag.source.as_ref().is_none_or(|own| *own == source)
@@ -206,6 +215,7 @@ impl Tag {
                 "the network matches If-None-Match",
             ));
         }
+
         if !call.headers.contains_key(header::IF_MATCH) || is_any(call, header::IF_MATCH) {
             return Ok(None);
         }
@@ -216,6 +226,7 @@ impl Tag {
     }
 }
 
+/// Whether a header has the tag `*`.
 fn is_any(call: &Call, name: HeaderName) -> bool {
     conditions::matches(&call.headers, name, None)
 }
@@ -289,6 +300,7 @@ impl Draft {
             errors.0.retain(|error| !error.is_warning);
             Problem::invalid(describe(&errors.0).join("\n"))
         })?;
+
         let mut warnings = describe(&std::mem::take(&mut file.warnings));
         warnings.truncate(PROBLEMS_MAX);
         Ok(Self {
@@ -325,8 +337,10 @@ pub(super) async fn apply(
     // Concurrent changes would only make each other start again, and each holds several copies of the network.
     static TURN: Mutex<()> = Mutex::const_new(());
     let query = call.query()?;
+
     let _turn = TURN.lock().await;
     let required = Tag::required(call).await?;
+
     for _ in 0..ATTEMPTS_MAX {
         if let Some(change) = attempt(call, &query, required.as_ref(), draft().await?).await? {
             return Ok(Json(change));
@@ -335,6 +349,7 @@ pub(super) async fn apply(
             return Err(changed());
         }
     }
+
     Err(Problem::refused(
         "other callers keep changing the network; try again",
     ))
@@ -347,23 +362,23 @@ async fn attempt(
     required: Option<&Tag>,
     draft: Draft,
 ) -> Result<Option<NetworkChange>, Problem> {
-    let (
-        access,
-        Draft {
-            file,
-            mut source,
-            note,
-            edit,
-            mut warnings,
-        },
-    ) = (&call.access, draft);
+    let access = &call.access;
+    let Draft {
+        file,
+        mut source,
+        note,
+        edit,
+        mut warnings,
+    } = draft;
+
     if let Some(edit) = &edit {
-        let subject = edit
-            .link
-            .as_ref()
-            .map_or_else(|| "the network".to_owned(), |name| format!("link `{name}`"));
+        let subject = match &edit.link {
+            Some(name) => format!("link `{name}`"),
+            None => "the network".to_owned(),
+        };
         check_existence(call, &subject, edit.existed)?;
     }
+
     let base = edit.as_ref().map(|edit| &edit.base);
     let files = (query.dry_run && edit.is_some()).then(|| NetworkFile::list(source.clone()));
     match base {
@@ -374,6 +389,8 @@ async fn attempt(
         )),
         _ => {}
     }
+
+    // The active network must still match both the caller's tag and the source that was edited.
     let tags = || required.into_iter().chain(base.map(|base| &base.tag));
     let version = tags().next().map_or(0, |tag| tag.version);
     let plan = Plan::new(
@@ -387,15 +404,18 @@ async fn attempt(
     let Some(plan) = unless_outdated(plan.await)? else {
         return Ok(None);
     };
+
     // The store saves a source after its version. The plan's dry run has waited for that.
     for expected in tags().filter_map(|tag| tag.source.as_ref()) {
         if digest(&stored_source(access, 0, false).await?) != *expected {
             return Ok(None);
         }
     }
+
     if edit.is_none() {
         check_existence(call, "the network", plan.based_on > 0)?;
     }
+
     warnings.extend(plan.warnings.iter().cloned());
     warnings.extend(
         plan.file_warnings
@@ -414,6 +434,7 @@ async fn attempt(
         disruptive: plan.is_disruptive,
         files,
     };
+
     if query.dry_run {
         return Ok(Some(change));
     }
@@ -423,16 +444,19 @@ async fn attempt(
         return Err(Problem::new(StatusCode::CONFLICT, "lease_loss", detail)
             .with("effects", change.effects));
     }
+
     let applied = plan
         .apply(access, Some(change.based_on), !query.allow_lease_loss)
         .await;
-    Ok(unless_outdated(applied)?.map(|applied| {
-        change.warnings.extend(applied.late_notes());
-        NetworkChange {
-            changed: applied.is_changed(),
-            version: applied.version,
-            ..change
-        }
+    let Some(applied) = unless_outdated(applied)? else {
+        return Ok(None);
+    };
+
+    change.warnings.extend(applied.late_notes());
+    Ok(Some(NetworkChange {
+        changed: applied.is_changed(),
+        version: applied.version,
+        ..change
     }))
 }
 
@@ -442,6 +466,7 @@ pub(super) fn invalid_file(mut errors: ConfigErrors) -> Problem {
     Problem::invalid(errors)
 }
 
+/// Returns `None` if the change was aborted because the network is no longer the expected one.
 fn unless_outdated<T>(result: Result<T, Failure>) -> Result<Option<T>, Failure> {
     match result {
         Err(failure) if failure.code == Some(tonic::Code::Aborted.into()) => Ok(None),

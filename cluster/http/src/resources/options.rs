@@ -59,14 +59,10 @@ impl JsonSchema for Options {
 async fn get(call: Call) -> Result<impl IntoResponse, Problem> {
     let Source { files, tag, .. } =
         Source::fetch(&call.access, 0, call.query::<Stale>()?.stale).await?;
-    Ok((
-        tag.header(),
-        Json(
-            blocking(move || written_options(&files))
-                .await?
-                .map_err(Problem::refused)?,
-        ),
-    ))
+    let options = blocking(move || written_options(&files))
+        .await?
+        .map_err(Problem::refused)?;
+    Ok((tag.header(), Json(options)))
 }
 
 async fn put(call: Call) -> Result<Json<NetworkChange>, Problem> {
@@ -76,24 +72,21 @@ async fn put(call: Call) -> Result<Json<NetworkChange>, Problem> {
             "the body is empty; send the options as a JSON object",
         ));
     }
+
     check_upload_size([&*String::from_utf8_lossy(&call.body)]).map_err(Problem::invalid)?;
     let Options(options) = call.json()?;
+
     apply(&call, async || {
-        let (base, options) = (
-            Source::fetch(&call.access, 0, false).await?,
-            options.clone(),
-        );
+        let base = Source::fetch(&call.access, 0, false).await?;
+        let options = options.clone();
         blocking(move || {
             let source = edit_options(&base.files, options).map_err(Problem::invalid)?;
-            Draft::edited(
-                source,
-                "options changed".to_owned(),
-                Edit {
-                    base,
-                    link: None,
-                    existed: true,
-                },
-            )
+            let edit = Edit {
+                base,
+                link: None,
+                existed: true,
+            };
+            Draft::edited(source, "options changed".to_owned(), edit)
         })
         .await?
     })

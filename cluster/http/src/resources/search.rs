@@ -116,14 +116,14 @@ impl From<v1::Holding> for HistoryMatch {
             link,
             ..
         } = (&holder).into();
-        let [from, until] = [holding.from_unix_ms, holding.until_unix_ms].map(format_timestamp);
+
         Self {
             address,
             duid,
             mac: mac_text(&Identifiers::of_holder(&holder)),
             link,
-            from,
-            until,
+            from: format_timestamp(holding.from_unix_ms),
+            until: format_timestamp(holding.until_unix_ms),
             end: holding.end,
             resource,
         }
@@ -141,17 +141,16 @@ async fn search(call: Call) -> Result<Json<SearchResults>, Problem> {
     if !(1..=1000).contains(&limit) {
         return Err(Problem::invalid("limit: expected a number from 1 to 1000"));
     }
-    let answer = find::search(
-        &call.access,
-        &v1::SearchRequest {
-            stale,
-            text,
-            partial,
-            limit,
-            unserved: true,
-        },
-    )
-    .await?;
+
+    let request = v1::SearchRequest {
+        stale,
+        text,
+        partial,
+        limit,
+        unserved: true,
+    };
+    let answer = find::search(&call.access, &request).await?;
+
     let clock = WallClock::of_response(&answer.clock, answer.cluster_time_ms, 0);
     let (unserved, unserved_error) = unserved::of_search(&answer);
     let history = answer.history.unwrap_or_default();
@@ -164,6 +163,7 @@ async fn search(call: Call) -> Result<Json<SearchResults>, Problem> {
         unserved_error,
         ..Default::default()
     };
+
     for v1::SearchResult {
         record,
         matched_by,

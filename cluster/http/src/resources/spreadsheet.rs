@@ -20,6 +20,7 @@ pub(super) async fn download<const N: usize>(
     let mut pages = pages.fuse().boxed_local();
     let mut first = vec![titles.map(str::to_owned)];
     first.extend(pages.try_next().await?.unwrap_or_default());
+
     let chunks = stream::iter([Ok(first)]).chain(pages).map(|rows| {
         let mut out = csv::Writer::from_writer(Vec::new());
         rows.map_err(io::Error::other)?
@@ -27,6 +28,7 @@ pub(super) async fn download<const N: usize>(
             .try_for_each(|row| out.write_record(row))?;
         out.into_inner().map_err(csv::IntoInnerError::into_error)
     });
+
     let headers = [
         (CONTENT_TYPE, "text/csv; charset=utf-8".to_owned()),
         (

@@ -35,7 +35,8 @@ struct Status {
 
 async fn get(call: Call) -> Result<Json<Status>, Problem> {
     let mut cluster = Snapshot::fetch(&call.access, call.query::<Stale>()?.stale).await?;
-    // On a store node these describe the node's certificate, which the status already covers.
+
+    // On a store node, the profile describes the node's own certificate, which the status already covers.
     if call
         .access
         .security()
@@ -44,6 +45,7 @@ async fn get(call: Call) -> Result<Json<Status>, Problem> {
     {
         cluster.profile.clear();
     }
+
     Ok(Json(Status {
         findings: health::assess(&cluster),
         status: Wire(cluster.status),

@@ -29,6 +29,7 @@ pub(super) fn is_cross_origin(headers: &HeaderMap, scheme: &str) -> bool {
     if let Some(site) = headers.get("sec-fetch-site") {
         return site != "same-origin" && site != "none";
     }
+
     headers.get(ORIGIN).is_some_and(|origin| {
         headers
             .get(HOST)

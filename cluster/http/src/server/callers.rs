@@ -120,32 +120,28 @@ impl Callers {
                     Credential::Token(_) => LoginMethod::Token,
                     Credential::Proxy { .. } => LoginMethod::Proxy,
                 };
+
                 let expires = rfc_3339(principal.expires_unix_secs);
                 let caller = Caller {
                     expires,
                     ..Caller::new(Some(&principal.identity), method)
                 };
-                Ok((
-                    caller,
-                    access.on_behalf_of(&Forwarded {
-                        credential,
-                        address: peer.address,
-                    }),
-                ))
+                let forwarded = Forwarded {
+                    credential,
+                    address: peer.address,
+                };
+                Ok((caller, access.on_behalf_of(&forwarded)))
             }
             // The time taken to compare hashes reveals nothing about the key.
             Self::Profile { key, source }
                 if bearer(headers)?.map(Sha256::digest) == Some(Sha256::digest(key)) =>
             {
-                let caller =
-                    Caller::new(access.security().identity().as_ref(), LoginMethod::Profile);
-                Ok((
-                    Caller {
-                        source: Some(source.clone()),
-                        ..caller
-                    },
-                    access.clone(),
-                ))
+                let identity = access.security().identity();
+                let caller = Caller {
+                    source: Some(source.clone()),
+                    ..Caller::new(identity.as_ref(), LoginMethod::Profile)
+                };
+                Ok((caller, access.clone()))
             }
             Self::Profile { .. } => Err(unauthenticated(
                 "open the link printed by `leasehold console`; the access key is missing or invalid",

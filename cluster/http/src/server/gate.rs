@@ -76,6 +76,7 @@ impl Gate {
         if is_local && !browser::is_loopback_host(request.headers()) {
             return forbidden("requests must come from the console page at 127.0.0.1 or localhost");
         }
+
         if matches!(*request.method(), Method::GET | Method::HEAD)
             && let Some(response) = self.public(request.uri().path())
         {
@@ -85,14 +86,14 @@ impl Gate {
                 _ => Ok(response),
             };
         }
-        if browser::is_cross_origin(
-            request.headers(),
-            if is_local { "http://" } else { "https://" },
-        ) {
+
+        let scheme = if is_local { "http://" } else { "https://" };
+        if browser::is_cross_origin(request.headers(), scheme) {
             return forbidden(
                 "other web pages may not use this API; open the console, or call it from a program",
             );
         }
+
         let (caller, access) = match self
             .callers
             .identify(request.headers(), peer, &self.access)
@@ -104,13 +105,17 @@ impl Gate {
             }
             identified => identified?,
         };
+
         let label = caller.label();
         self.rate.admit(&label, Instant::now())?;
+
+        // Keep new connections from displacing this one, as long as the caller's quota allows.
         if peer.protected.get().is_none()
             && let Ok(permit) = self.connections.take(&label)
         {
             peer.protected.get_or_init(|| permit);
         }
+
         let _request = self.requests.take(&label)?;
         let is_upload = request
             .body()
@@ -123,9 +128,12 @@ impl Gate {
         request.extensions_mut().insert(caller);
         let has_chunks = request.version() > Version::HTTP_10;
         let Ok(mut response) = self.router.clone().oneshot(request).await;
+
         if response.body().size_hint().exact().is_some() {
             return Ok(response);
         }
+
+        // The body is a stream, which counts against the caller's quota until it is dropped.
         let permit = self.streams.take(&label)?;
         if !has_chunks && response.headers().contains_key(CONTENT_DISPOSITION) {
             response = spool::with_length(response).await?;
@@ -147,6 +155,7 @@ impl Gate {
             }
             address => address.to_string(),
         };
+
         let admitted = self
             .rate
             .admit(&format!("an anonymous client at {source}"), Instant::now());
@@ -173,6 +182,7 @@ impl Gate {
         if result.is_err() {
             tokio::time::sleep(REFUSAL_DELAY).await;
         }
+
         let mut response = result.into_response();
         for (name, value) in browser::HEADERS {
             response

@@ -1,4 +1,4 @@
-//! Limits on callers. Those of authenticated ones never depend on the client's address, which may be a load balancer's.
+//! Limits on callers. An authenticated caller is never limited by its address, which may be a load balancer's.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -32,6 +32,7 @@ impl Rate {
             .lock()
             .unwrap_or_else(PoisonError::into_inner);
         callers.retain(|_, until| *until > now);
+
         let until = callers.entry(caller.to_owned()).or_insert(now);
         if *until >= now + BURST {
             return Err(too_many(format!(
@@ -39,6 +40,7 @@ impl Rate {
                 self.per_second
             )));
         }
+
         *until += Duration::from_secs(1) / self.per_second;
         Ok(())
     }
@@ -67,7 +69,9 @@ impl Quota {
 
     pub(super) fn take(&self, caller: &str) -> Result<Permit, Problem> {
         let mut held = self.held.lock().unwrap_or_else(PoisonError::into_inner);
+        // A permit that only this list refers to has been dropped by its holder.
         held.retain(|permit| Arc::strong_count(permit) > 1);
+
         let own = held.iter().filter(|permit| ***permit == *caller).count();
         for (who, count, limit) in [
             (caller, own, self.per_caller),
@@ -80,6 +84,7 @@ impl Quota {
                 )));
             }
         }
+
         let permit = Permit::from(caller);
         held.push(Arc::clone(&permit));
         Ok(permit)

@@ -61,6 +61,7 @@ impl Stats {
         self.connections.load(Ordering::Relaxed)
     }
 
+    /// Counts a response at the index of its outcome in [`Self::responses`].
     fn count(&self, status: StatusCode) {
         let outcome = match status.as_u16() {
             ..=399 => 0,
@@ -82,7 +83,9 @@ pub(super) struct Server {
 impl Server {
     pub(super) async fn run(self, listener: TcpListener) -> Infallible {
         let server = Arc::new(self);
-        let (mut newest, mut tasks) = (HalfOpen::new(CONNECTIONS_MAX), JoinSet::new());
+        let mut newest = HalfOpen::new(CONNECTIONS_MAX);
+        let mut tasks = JoinSet::new();
+
         loop {
             server
                 .stats
@@ -102,24 +105,31 @@ impl Server {
                 tokio::time::sleep(ACCEPT_BACKOFF).await;
                 continue;
             };
+
             let address = SocketAddr::new(address.ip().to_canonical(), address.port());
             let peer = Arc::new(Peer {
                 address,
                 chain: OnceLock::new(),
                 protected: OnceLock::new(),
             });
-            let (server, key, own) = (Arc::clone(&server), newest.next_key(), Arc::clone(&peer));
+            let server = Arc::clone(&server);
+            let key = newest.next_key();
+            let own = Arc::clone(&peer);
             let task = tasks.spawn(async move {
                 if let Err(error) = server.connection(stream, &own).await {
                     tracing::debug!(peer = %address, %error, "HTTP connection failed");
                 }
                 key
             });
+
+            // At the limit, this displaces an older connection. Close that one, unless it is
+            // protected.
             if let Some((task, peer)) = newest.insert(address.ip().into(), (task, peer))
                 && peer.protected.get().is_none()
             {
                 task.abort();
             }
+
             // Let the connection run before a later one can displace it.
             tokio::task::yield_now().await;
         }
@@ -132,6 +142,7 @@ impl Server {
             Some(tls) => self.https(tls, &mut stream, peer).await,
             None => self.http(&mut stream, peer).await,
         };
+
         // Closing with unread data would reset the connection, and the client would miss why it was refused.
         let _ = stream.shutdown().await;
         let _ = timeout(LINGER, tokio::io::copy(&mut stream, &mut tokio::io::sink())).await;
@@ -139,11 +150,13 @@ impl Server {
     }
 
     async fn https(&self, tls: &Https, stream: &mut TcpStream, peer: &Peer) -> io::Result<()> {
+        // Plain HTTP starts with a method in capitals, which a TLS record never does.
         let mut first = [0];
         timeout(HANDSHAKE_TIMEOUT, stream.peek(&mut first)).await??;
         if first[0].is_ascii_uppercase() {
             return stream.write_all(USE_HTTPS).await;
         }
+
         let acceptor = TlsAcceptor::from(tls.config().map_err(io::Error::other)?);
         let stream = timeout(HANDSHAKE_TIMEOUT, acceptor.accept(stream)).await??;
         if let Some(chain) = stream.get_ref().1.peer_certificates() {
@@ -162,6 +175,7 @@ impl Server {
             self.stats.count(response.status());
             Ok::<_, Infallible>(response)
         });
+
         let mut builder = http1::Builder::new();
         builder
             .timer(TokioTimer::new())

@@ -45,19 +45,15 @@ async fn log_in(call: Call) -> Result<impl IntoResponse, Problem> {
         .access
         .call_on(async |node| CredentialsClient::new(node).create_session(request).await)
         .await?;
-    let (mut caller, until) = (
-        caller(&call),
-        session.info.unwrap_or_default().expires_unix_secs,
-    );
-    (caller.method, caller.expires) = (LoginMethod::Session, rfc_3339(until));
-    Ok((
-        set_cookie(
-            &caller,
-            &session.token,
-            until - jiff::Timestamp::now().as_second(),
-        ),
-        Json(caller),
-    ))
+
+    let until = session.info.unwrap_or_default().expires_unix_secs;
+    let mut caller = caller(&call);
+    caller.method = LoginMethod::Session;
+    caller.expires = rfc_3339(until);
+
+    let max_age_secs = until - jiff::Timestamp::now().as_second();
+    let cookie = set_cookie(&caller, &session.token, max_age_secs);
+    Ok((cookie, Json(caller)))
 }
 
 async fn log_out(call: Call) -> Result<impl IntoResponse, Problem> {
@@ -66,6 +62,7 @@ async fn log_out(call: Call) -> Result<impl IntoResponse, Problem> {
         .access
         .call_on(async |node| CredentialsClient::new(node).delete_session(request).await)
         .await;
+
     // The browser forgets the session even if the store has no quorum.
     Ok((
         set_cookie(&caller(&call), "", 0),

@@ -51,6 +51,8 @@ impl Node {
         };
         let tls = Https::open(Arc::clone(own), config.certificate).map_err(Failure::other)?;
         let name = own.current().identity().cluster().to_owned();
+
+        // The gateway calls its own node, through loopback if that listens on all addresses.
         if self.address.ip().is_unspecified() {
             let is_ipv4 = self.address.is_ipv4();
             self.address.set_ip(if is_ipv4 {
@@ -79,6 +81,7 @@ impl Node {
             .listen(1024)
             .and_then(|()| socket.set_nonblocking(true))
             .map_err(failed)?;
+
         let mut runtime = tokio::runtime::Builder::new_current_thread();
         let runtime = runtime
             .enable_all()
@@ -89,6 +92,7 @@ impl Node {
             let _context = runtime.enter();
             TcpListener::from_std(socket).map_err(failed)?
         };
+
         let stats = Arc::<Stats>::default();
         let shared = Arc::clone(&stats);
         let serve = move || {
@@ -99,15 +103,14 @@ impl Node {
                 files,
                 self.is_ready,
             );
-            runtime.block_on(
-                Server {
-                    gate,
-                    tls: Some(tls),
-                    stats,
-                }
-                .run(listener),
-            )
+            let server = Server {
+                gate,
+                tls: Some(tls),
+                stats,
+            };
+            runtime.block_on(server.run(listener))
         };
+
         std::thread::Builder::new()
             .name("http".to_owned())
             .stack_size(STACK_BYTES)
@@ -141,12 +144,11 @@ impl Local {
             files,
             Arc::new(|| true),
         );
-        Server {
+        let server = Server {
             gate,
             tls: None,
             stats: Arc::default(),
-        }
-        .run(listener)
-        .await
+        };
+        server.run(listener).await
     }
 }
