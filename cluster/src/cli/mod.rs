@@ -176,6 +176,7 @@ pub fn main() -> ExitCode {
     let arguments: Vec<OsString> = std::env::args_os().skip(1).collect();
     let outcome = parse(&arguments).and_then(run);
     logging::shutdown();
+
     match outcome {
         Ok(()) => ExitCode::SUCCESS,
         Err(Failure {
@@ -193,6 +194,7 @@ pub fn main() -> ExitCode {
 fn parse(arguments: &[OsString]) -> Result<Command, Failure> {
     let root = Cli::command();
     let words = Words::split(&root, arguments);
+
     // With `admin`, an option after the command overrides the same option before it.
     let is_old_spelling = arguments.first().is_some_and(|word| word == "admin");
     let arguments = if is_old_spelling {
@@ -200,20 +202,12 @@ fn parse(arguments: &[OsString]) -> Result<Command, Failure> {
     } else {
         words.command_first()
     };
+
     let matches = root
         .clone()
         .try_get_matches_from([OsString::from("leasehold")].into_iter().chain(arguments));
-    let command = matches.and_then(|matches| {
-        let is_admin = matches
-            .subcommand_name()
-            .is_some_and(|name| !Command::has_subcommand(name));
-        // clap copies the values of global options to the top level, which therefore matches like `admin`.
-        if is_admin {
-            AdminCommand::from_arg_matches(&matches).map(Command::Admin)
-        } else {
-            Command::from_arg_matches(&matches)
-        }
-    });
+    let command = matches.and_then(|matches| command_of(&matches));
+
     command.map_err(|error| {
         if !error.use_stderr() {
             error.exit();
@@ -227,12 +221,26 @@ fn parse(arguments: &[OsString]) -> Result<Command, Failure> {
     })
 }
 
+fn command_of(matches: &clap::ArgMatches) -> Result<Command, clap::Error> {
+    let is_admin = matches
+        .subcommand_name()
+        .is_some_and(|name| !Command::has_subcommand(name));
+
+    // clap copies the values of global options to the top level, so it can be parsed as if it were `admin`.
+    if is_admin {
+        AdminCommand::from_arg_matches(matches).map(Command::Admin)
+    } else {
+        Command::from_arg_matches(matches)
+    }
+}
+
 fn run(command: Command) -> Result<(), Failure> {
     if matches!(command, Command::Store(_) | Command::Frontend(_)) {
         // Many kernels enable transparent huge pages by default, which costs memory without improving speed. Failure
         // is harmless.
         let _ = nix::sys::prctl::set_thp_disable(true);
     }
+
     match command {
         Command::Init(command) => init::run(command),
         Command::Join(command) => join::run(&command),

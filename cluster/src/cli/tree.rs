@@ -59,14 +59,8 @@ pub(super) fn promote_admin_commands(mut root: Command) -> Command {
     let Some(admin) = root.find_subcommand("admin").cloned() else {
         return root;
     };
-    let with_options = |command: &Command| {
-        let is_new = |option: &&Arg| {
-            command
-                .get_arguments()
-                .all(|own| own.get_id() != option.get_id())
-        };
-        command.clone().args(admin.get_arguments().filter(is_new))
-    };
+    let with_options = |command: &Command| with_options_of(&admin, command);
+
     for command in admin.get_subcommands() {
         root = match command.get_name() {
             name @ "frontend" => root.mut_subcommand(name, |daemon| {
@@ -77,6 +71,7 @@ pub(super) fn promote_admin_commands(mut root: Command) -> Command {
             _ => root.subcommand(with_options(command)),
         };
     }
+
     root.args(
         admin
             .get_arguments()
@@ -84,12 +79,20 @@ pub(super) fn promote_admin_commands(mut root: Command) -> Command {
     )
 }
 
+/// Copies `command`, adding the options of `admin` that it does not have itself.
+fn with_options_of(admin: &Command, command: &Command) -> Command {
+    let is_new = |option: &&Arg| {
+        command
+            .get_arguments()
+            .all(|own| own.get_id() != option.get_id())
+    };
+    command.clone().args(admin.get_arguments().filter(is_new))
+}
+
 /// Lists the commands under headings, which clap does not support.
 pub(super) fn group_help(root: Command) -> Command {
-    let (header, literal) = (
-        *root.get_styles().get_header(),
-        *root.get_styles().get_literal(),
-    );
+    let header = *root.get_styles().get_header();
+    let literal = *root.get_styles().get_literal();
     let list = |names: &[&str]| format!("{literal}{}{literal:#}", names.join(", "));
     let mut rest: Vec<&str> = root
         .get_subcommands()

@@ -33,13 +33,16 @@ pub(super) struct Words<'a> {
 impl<'a> Words<'a> {
     /// `rest` excludes the program name.
     pub(super) fn split(root: &'a Command, mut rest: &'a [OsString]) -> Self {
-        let (mut path, mut options) = (Vec::<&Command>::new(), Vec::new());
+        let mut path = Vec::<&Command>::new();
+        let mut options = Vec::new();
+
         while let Some(word) = rest.first() {
             if let Some(command) = path.last().copied().unwrap_or(root).find_subcommand(word) {
                 path.push(command);
                 rest = &rest[1..];
                 continue;
             }
+
             let len = root
                 .get_arguments()
                 .find_map(|option| option_len(option, &word.to_string_lossy()));
@@ -49,6 +52,7 @@ impl<'a> Words<'a> {
             options.extend(option);
             rest = after;
         }
+
         Self {
             path,
             options,
@@ -78,6 +82,7 @@ impl<'a> Words<'a> {
             .first()?
             .to_str()
             .filter(|word| !word.starts_with('-'))?;
+
         if let ([parent], "get" | "ls") = (&self.path[..], word)
             && let Some(verb) = parent.find_subcommand(if word == "ls" { "list" } else { "show" })
         {
@@ -85,11 +90,14 @@ impl<'a> Words<'a> {
                 "error: unknown command `{parent} {word}`; did you mean `leasehold {parent} {verb}`?"
             ));
         }
+
+        // Keep clap's message unless it is about this word.
         [ContextKind::InvalidSubcommand, ContextKind::InvalidArg, ContextKind::InvalidValue]
             .into_iter()
             .find(
                 |kind| matches!(error.get(*kind), Some(ContextValue::String(invalid)) if invalid == word),
             )?;
+
         let (typed, commands) = match self.path[..] {
             [] => (word.to_owned(), similar(root, word)),
             [parent] if parent.get_name() == "admin" && root.find_subcommand(word).is_some() => {
@@ -104,6 +112,7 @@ impl<'a> Words<'a> {
             ),
             _ => return None,
         };
+
         let commands: Vec<String> = commands
             .iter()
             .map(|command| format!("`leasehold {command}`"))
@@ -140,6 +149,7 @@ fn similar(root: &Command, word: &str) -> Vec<String> {
     let mut known: Vec<(&str, String)> = commands()
         .map(|command| (command.get_name(), command.to_string()))
         .collect();
+
     // `frontend` repeats the subcommands of `frontends`.
     for parent in commands().filter(|parent| parent.get_name() != "frontend") {
         let children = parent
@@ -148,6 +158,7 @@ fn similar(root: &Command, word: &str) -> Vec<String> {
         known.extend(children.map(|child| (child.get_name(), format!("{parent} {child}"))));
     }
     known.extend(SYNONYMS.map(|(name, command)| (name, command.to_owned())));
+
     let best = nearest(word, known.iter().map(|(name, _)| *name));
     known
         .into_iter()

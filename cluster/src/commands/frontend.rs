@@ -27,12 +27,14 @@ pub(crate) fn run(command: &FrontendCommand) -> Result<(), Failure> {
     let file = FrontendFile::load(&command.config)
         .map_err(|e| Failure::new(ExitKind::Configuration, e))?;
     logging::init(file.log);
+
     let runtime = runtime()?;
     let metrics = monitoring::listen(file.metrics.map(|metrics| metrics.listen))?;
     let process_config = process_config(file)?;
     let security = process_config.security.clone();
     let access =
         StoreAccess::new(process_config.stores.clone(), security.clone()).with_learned_members();
+
     let running =
         FrontendProcess::start(process_config).map_err(|e| Failure::new(exit_kind(&e), e))?;
     keep_renewed(access, |problem| {
@@ -41,6 +43,7 @@ pub(crate) fn run(command: &FrontendCommand) -> Result<(), Failure> {
         // docs/guides/maintenance.md#replace-an-expired-certificate.
         tracing::warn!(event = "renewal_failed", "{problem}");
     });
+
     let watched = Arc::new(MonitoredFrontend {
         metrics: running.metrics(),
         leasequeries: running.leasequeries(),
@@ -55,6 +58,7 @@ pub(crate) fn run(command: &FrontendCommand) -> Result<(), Failure> {
             () = ended => tracing::error!(event = "packet_thread_ended", "the packet thread has failed"),
         }
     });
+
     // The frontend's own threads do the rest, so this call may block the runtime.
     running.shutdown().map(|_| ()).map_err(Failure::other)
 }

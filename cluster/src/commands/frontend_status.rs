@@ -89,6 +89,7 @@ pub(crate) fn run(command: &FrontendStatusCommand) -> Result<(), Failure> {
     let budget = runtime()?
         .block_on(query(path))
         .map_err(|error| Failure::new(error.kind(), error))?;
+
     let format = if command.json {
         Output::Json
     } else {
@@ -117,6 +118,7 @@ pub(crate) async fn query(path: &Path) -> Result<BudgetView, QueryError> {
             });
         }
     };
+
     let response: StatusResponse =
         serde_json::from_slice(&response).map_err(|error| invalid(error.to_string()))?;
     match response {
@@ -138,6 +140,7 @@ async fn exchange(path: &Path) -> std::io::Result<Vec<u8>> {
     stream
         .write_all(format!("{BUDGET_REQUEST}\n").as_bytes())
         .await?;
+
     let mut response = Vec::new();
     stream
         .take(RESPONSE_LEN_MAX)
@@ -188,6 +191,7 @@ fn format_budget(budget: &BudgetView) -> String {
             ),
         ]);
     }
+
     let warnings = budget
         .warnings
         .iter()

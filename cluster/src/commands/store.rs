@@ -1,5 +1,6 @@
 //! `leasehold store -c FILE`.
 
+use std::net::TcpListener;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -66,6 +67,7 @@ pub(crate) fn run(command: &StoreCommand) -> Result<(), Failure> {
             .check()
             .map_err(|error| Failure::new(ExitKind::Configuration, format!("[http]: {error}")))?;
     }
+
     logging::init(file.log);
     let mut process = file.process.clone();
     if command.rejoin {
@@ -76,12 +78,14 @@ pub(crate) fn run(command: &StoreCommand) -> Result<(), Failure> {
         without_waiting: command.without_waiting,
         same_network: command.same_network,
     });
+
     // Resolve this now, because an upgrade may replace the file.
     let program = std::env::current_exe().unwrap_or_else(|_| "leasehold".into());
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
         .build()
         .map_err(|error| Failure::other(format!("cannot start the runtime: {error}")))?;
+
     runtime.block_on(async {
         let hangups = signal(SignalKind::hangup())
             .map_err(|error| Failure::other(format!("cannot handle SIGHUP: {error}")))?;
@@ -90,6 +94,7 @@ pub(crate) fn run(command: &StoreCommand) -> Result<(), Failure> {
                 .await
                 .map_err(|e| Failure::new(exit_kind(&e), e))?,
         );
+
         let stopped = async {
             let reason = running.wait().await;
             if reason == StopReason::Restart {
@@ -99,23 +104,9 @@ pub(crate) fn run(command: &StoreCommand) -> Result<(), Failure> {
             }
             reason
         };
+
         // Bind only after startup, which waits for this node's previous process to exit.
-        let listening =
-            monitoring::listen(file.metrics.map(|metrics| metrics.listen)).and_then(|metrics| {
-                let http = file
-                    .http
-                    .clone()
-                    .map(|config| serve_http(config, &running))
-                    .transpose()?
-                    .unwrap_or_default();
-                Ok((
-                    Arc::new(MonitoredStore {
-                        node: Arc::clone(&running),
-                        http,
-                    }),
-                    metrics,
-                ))
-            });
+        let listening = listen(&file, &running);
         let reason = match listening {
             Ok((monitored, metrics)) => tokio::select! {
                 () = signals::serve_until_signal(monitored, metrics) => StopReason::Requested,
@@ -124,6 +115,7 @@ pub(crate) fn run(command: &StoreCommand) -> Result<(), Failure> {
             },
             Err(failure) => StopReason::Failed(failure.message),
         };
+
         running.shutdown().await;
         match reason {
             StopReason::Requested => Ok(()),
@@ -144,6 +136,24 @@ pub(crate) fn run(command: &StoreCommand) -> Result<(), Failure> {
             }
         }
     })
+}
+
+/// Opens the metrics port and starts the HTTP API, if they are configured.
+fn listen(
+    file: &StoreFile,
+    running: &Arc<StoreHandle>,
+) -> Result<(Arc<MonitoredStore>, Option<TcpListener>), Failure> {
+    let metrics = monitoring::listen(file.metrics.map(|metrics| metrics.listen))?;
+    let http = match &file.http {
+        Some(config) => serve_http(config.clone(), running)?,
+        None => Arc::default(),
+    };
+
+    let monitored = MonitoredStore {
+        node: Arc::clone(running),
+        http,
+    };
+    Ok((Arc::new(monitored), metrics))
 }
 
 /// `started` is the file's content when the node started.
@@ -168,10 +178,13 @@ async fn reload_on_hangup(
             );
             continue;
         }
+
         tracing::info!(
             event = "reloaded",
             "reloaded hooks and lookups, and the backup schedule"
         );
+
+        // Compare the rest of the file, ignoring what has just been reloaded.
         if let Ok(mut file) = file {
             file.process.hooks.clone_from(&started.process.hooks);
             file.process.lookups.clone_from(&started.process.lookups);

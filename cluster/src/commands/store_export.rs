@@ -28,6 +28,7 @@ pub(crate) fn run(command: &StoreExportCommand) -> Result<(), Failure> {
         StoreFile::load(&command.config).map_err(|e| Failure::new(ExitKind::Configuration, e))?;
     let report = export::export(&file.process.data_dir, &DiskLimits::default(), &command.out)
         .map_err(Failure::other)?;
+
     output::print(format_args!(
         "{}: cluster {}, incarnation {}, as of log index {}, network version {}, {} lease records",
         command.out.display(),

@@ -22,19 +22,26 @@ impl PartialLine {
     /// and `=`, so `end` may be only a suffix of the word.
     pub(super) fn bash_replacement(&self, end: &str, whole: &str) -> Option<String> {
         let rest = whole.strip_prefix(self.words.last()?.as_str())?;
+
+        // A trailing backslash that escapes nothing yet is dropped, because the rest is escaped here.
         let is_open =
             self.quote != "'" && end.chars().rev().take_while(|c| *c == '\\').count() % 2 == 1;
-        let quoted = |c: char| match (self.quote, c) {
+        let mut replacement = end[..end.len() - usize::from(is_open)].to_owned();
+        for c in rest.chars() {
+            replacement += &self.escaped(c);
+        }
+        Some(replacement)
+    }
+
+    /// How bash needs a character to be written within the open quote, if any.
+    fn escaped(&self, c: char) -> String {
+        match (self.quote, c) {
             ("'", '\'') => r"'\''".to_owned(),
             ("\"", '!') => r#""\!""#.to_owned(),
             ("\"", '"' | '\\' | '$' | '`') => format!("\\{c}"),
             ("", c) if !c.is_alphanumeric() && !"-_.,/:=@%+#".contains(c) => format!("\\{c}"),
             _ => c.to_string(),
-        };
-        Some(
-            end[..end.len() - usize::from(is_open)].to_owned()
-                + &rest.chars().map(quoted).collect::<String>(),
-        )
+        }
     }
 }
 

@@ -42,6 +42,7 @@ pub(crate) fn run(command: &CompletionsCommand, mut cli: Command) -> Result<(), 
         );
         return output::print(lines.map_or_else(|| "words".to_owned(), |lines| lines.join("\n")));
     }
+
     let mut script = Vec::new();
     match command.shell {
         Shell::Bash => script.extend(include_bytes!("leasehold.bash")),
@@ -61,6 +62,7 @@ fn complete_line(
 ) -> Option<Vec<String>> {
     let typed = PartialLine::parse(before)?;
     let all_words = shlex::split(whole).unwrap_or_else(|| typed.words.clone());
+
     let mut command = with_completers(cli, "", false, &all_words);
     let words: Vec<OsString> = typed.words.iter().map(OsString::from).collect();
     let found = complete(&mut command, words, typed.words.len() - 1, None).ok()?;
@@ -68,39 +70,48 @@ fn complete_line(
         .iter()
         .filter_map(|candidate| Some((candidate.get_value().to_str()?, candidate)))
         .collect();
+
+    // The placeholder means that the shell should complete a path.
     if found.iter().any(|(word, _)| word.ends_with(FILES)) {
         return Some(vec!["files".to_owned()]);
     }
+
     // Offer options only after a dash, or if there are no other candidates.
     if found.iter().any(|(word, _)| !word.starts_with('-')) {
         found.retain(|(word, _)| !word.starts_with('-'));
     }
-    let line = |(word, candidate): (&str, &CompletionCandidate)| {
-        let help = candidate
-            .get_help()
-            .map(ToString::to_string)
-            .unwrap_or_default();
-        let help = help.lines().next().unwrap_or_default();
-        match shell {
-            _ if word.contains(char::is_control) => None,
-            Shell::Bash => typed.bash_replacement(end, word),
-            Shell::Zsh => {
-                let word = word.replace('\\', r"\\").replace(':', r"\:");
-                Some(if help.is_empty() {
-                    word
-                } else {
-                    format!("{word}:{help}")
-                })
-            }
-            _ => Some(format!("{word}\t{help}")),
+
+    let mut lines = vec!["words".to_owned()];
+    for (word, candidate) in found {
+        if word.contains(char::is_control) {
+            continue;
         }
-    };
-    Some(
-        ["words".to_owned()]
-            .into_iter()
-            .chain(found.into_iter().filter_map(line))
-            .collect(),
-    )
+        lines.extend(match shell {
+            Shell::Bash => typed.bash_replacement(end, word),
+            Shell::Zsh => Some(zsh_line(word, &help_line(candidate))),
+            _ => Some(format!("{word}\t{}", help_line(candidate))),
+        });
+    }
+    Some(lines)
+}
+
+/// The first line of a candidate's help, or an empty string.
+fn help_line(candidate: &CompletionCandidate) -> String {
+    let help = candidate
+        .get_help()
+        .map(ToString::to_string)
+        .unwrap_or_default();
+    help.lines().next().unwrap_or_default().to_owned()
+}
+
+/// A colon separates the word from its help, so those in the word are escaped.
+fn zsh_line(word: &str, help: &str) -> String {
+    let word = word.replace('\\', r"\\").replace(':', r"\:");
+    if help.is_empty() {
+        word
+    } else {
+        format!("{word}:{help}")
+    }
 }
 
 /// Recursively attaches value completers to a command's arguments.
@@ -111,6 +122,7 @@ fn with_completers(command: Command, parent: &str, has_store: bool, words: &[Str
             .any(|argument| argument.get_id() == "insecure_loopback");
     let name = command.get_name().to_owned();
     let takes_node_name = parent == "nodes" && name != "add";
+
     let command = command.mut_args(|argument| {
         let kind = match argument.get_id().as_str() {
             "context" => Some(NameKind::Context),
@@ -129,6 +141,7 @@ fn with_completers(command: Command, parent: &str, has_store: bool, words: &[Str
             "node" | "name" if takes_node_name => Some(NameKind::Node),
             _ => None,
         };
+
         match kind {
             Some(kind) => {
                 let words = words.to_vec();
@@ -153,6 +166,7 @@ fn with_completers(command: Command, parent: &str, has_store: bool, words: &[Str
             None => argument,
         }
     });
+
     // Top-level options are not inherited.
     command.mut_subcommands(|inner| {
         with_completers(inner, &name, has_store && !parent.is_empty(), words)

@@ -33,6 +33,7 @@ pub(super) fn find(kind: NameKind, words: &[String]) -> Option<BTreeSet<String>>
     if matches!(kind, NameKind::Context) {
         return Some(Contexts::for_user().ok()?.names().into_iter().collect());
     }
+
     let access = StoreOptions::try_parse_from(store_options(words))
         .ok()?
         .store
@@ -41,6 +42,7 @@ pub(super) fn find(kind: NameKind, words: &[String]) -> Option<BTreeSet<String>>
     let runtime = runtime().ok()?;
     let names = runtime
         .block_on(async { tokio::time::timeout(TIMEOUT, fetch(kind, &access.sticky())).await });
+
     // Do not wait for a pending DNS lookup.
     runtime.shutdown_background();
     names.ok()?.ok()
@@ -58,6 +60,7 @@ async fn fetch(kind: NameKind, access: &StoreAccess) -> Result<BTreeSet<String>,
             .call(async |mut store| store.show_network(request).await)
             .await
     };
+
     Ok(match kind {
         NameKind::Context => BTreeSet::new(),
         NameKind::Link => network()
@@ -114,19 +117,21 @@ async fn fetch(kind: NameKind, access: &StoreAccess) -> Result<BTreeSet<String>,
 /// Builds an argument list with only the store connection options from `words`.
 fn store_options(words: &[String]) -> Vec<String> {
     let known = StoreOptions::command();
-    let (mut kept, mut words) = (vec!["leasehold".to_owned()], words.iter());
+    let mut kept = vec!["leasehold".to_owned()];
+    let mut words = words.iter();
+
     while let Some(word) = words.next() {
         let (option, value) = match word.strip_prefix("-c") {
             Some(value) => (
                 "--config",
                 Some(value.trim_start_matches('=')).filter(|value| !value.is_empty()),
             ),
-            None => word
-                .split_once('=')
-                .map_or((word.as_str(), None), |(option, value)| {
-                    (option, Some(value))
-                }),
+            None => match word.split_once('=') {
+                Some((option, value)) => (option, Some(value)),
+                None => (word.as_str(), None),
+            },
         };
+
         let long = option.strip_prefix("--");
         let Some(argument) = known
             .get_arguments()
@@ -134,6 +139,7 @@ fn store_options(words: &[String]) -> Vec<String> {
         else {
             continue;
         };
+
         kept.push(option.to_owned());
         if argument.get_action().takes_values() {
             kept.extend(

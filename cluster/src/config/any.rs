@@ -97,35 +97,46 @@ fn kind(source: &Source) -> Result<Kind, ConfigErrors> {
         problems.add(0, "", "the file is empty");
         return problems.finish(None);
     }
-    let kind = parse(&problems).as_ref().and_then(|document| {
-        let mut root = Table::root(document, &problems);
-        let mut kinds = KIND_KEYS.iter().filter(|(keys, _)| keys.iter().any(|key| root.has(key)));
-        match (kinds.next(), kinds.next()) {
-            (Some((_, kind)), None) => return Some(*kind),
-            (None, _) => {
-                let known = || KIND_KEYS.iter().flat_map(|(keys, _)| keys.iter().copied());
-                match root.rest().find_map(|(key, at, _)| Some((key, at, nearest(key, known())?))) {
-                    Some((key, at, suggestion)) => {
-                        problems.add(at, key, format!("unknown key; did you mean `{suggestion}`?"));
-                    }
-                    None => problems.add(
-                        0,
-                        "",
-                        "unknown file type: expected [store] or [frontend] (node file), [admin] (admin \
-                         profile) or [[link]] (network file)",
-                    ),
-                }
-            }
-            (Some(_), Some(_)) => problems.add(
-                0,
-                "",
-                "mixed file types: [store], [frontend], [admin] and the network configuration ([[link]], \
-                 [[pool]], [[relationship]]) each need a separate file",
-            ),
-        }
-        None
-    });
+
+    let kind = parse(&problems)
+        .as_ref()
+        .and_then(|document| detect_kind(Table::root(document, &problems), &problems));
     problems.finish(kind)
+}
+
+/// Reports a problem unless the top-level keys belong to exactly one kind of file.
+fn detect_kind(mut root: Table<'_>, problems: &Problems<'_>) -> Option<Kind> {
+    let mut kinds = KIND_KEYS
+        .iter()
+        .filter(|(keys, _)| keys.iter().any(|key| root.has(key)));
+
+    match (kinds.next(), kinds.next()) {
+        (Some((_, kind)), None) => return Some(*kind),
+        (None, _) => {
+            let known = || KIND_KEYS.iter().flat_map(|(keys, _)| keys.iter().copied());
+            let misspelt = root
+                .rest()
+                .find_map(|(key, at, _)| Some((key, at, nearest(key, known())?)));
+            match misspelt {
+                Some((key, at, suggestion)) => {
+                    problems.add(at, key, format!("unknown key; did you mean `{suggestion}`?"));
+                }
+                None => problems.add(
+                    0,
+                    "",
+                    "unknown file type: expected [store] or [frontend] (node file), [admin] (admin \
+                     profile) or [[link]] (network file)",
+                ),
+            }
+        }
+        (Some(_), Some(_)) => problems.add(
+            0,
+            "",
+            "mixed file types: [store], [frontend], [admin] and the network configuration ([[link]], \
+             [[pool]], [[relationship]]) each need a separate file",
+        ),
+    }
+    None
 }
 
 /// Adds warnings about a checked file to its source.
@@ -150,6 +161,7 @@ fn lint(source: &Source, config: &AnyConfig) {
                 check_duplicate_addresses(&mut table);
             }
         }
+
         let (security, expected) = match config {
             AnyConfig::Store(StoreFile { process: c, .. }) => (
                 &c.security,
@@ -178,6 +190,7 @@ fn lint(source: &Source, config: &AnyConfig) {
             SecurityConfig::InsecureLoopback => {}
         }
     }
+
     // The document was parsed before, so there are no errors. The warnings go to the source.
     let _ = problems.finish(Some(()));
 }

@@ -107,6 +107,7 @@ fn read<'d>(mut root: Table<'d>, problems: &'d Problems<'d>) -> Option<FrontendF
         );
         return None;
     };
+
     let own_name = frontend.required(
         "name",
         "specify the frontend name used in its certificate",
@@ -117,7 +118,9 @@ fn read<'d>(mut root: Table<'d>, problems: &'d Problems<'d>) -> Option<FrontendF
         "specify the cluster name used in the certificates",
         name("cluster name"),
     );
-    let (has_store, store_at) = (frontend.has("store"), frontend.offset("store"));
+
+    let has_store = frontend.has("store");
+    let store_at = frontend.offset("store");
     let store = frontend.list("store", peer_address);
     if !has_store {
         frontend.missing(
@@ -131,19 +134,10 @@ fn read<'d>(mut root: Table<'d>, problems: &'d Problems<'d>) -> Option<FrontendF
             "no valid address; list at least one store node",
         );
     }
+
     let port = frontend.number("listen_port", 1, u64::from(u16::MAX));
-    let address = frontend.parsed("listen_address", |text| {
-        let reason = match text.parse::<Ipv6Addr>() {
-            Ok(address) if address.is_multicast() || address.is_unicast_link_local() => {
-                "is multicast or link-local"
-            }
-            Ok(address) if address.to_ipv4_mapped().is_none() => return Ok(address),
-            _ => "is not an IPv6 address",
-        };
-        Err(format!(
-            "`{text}` {reason}; omit the key to listen on all addresses"
-        ))
-    });
+    let address = frontend.parsed("listen_address", parse_listen_address);
+
     let lock_file = frontend.parsed("lock_file", |text| match text {
         "" => Err("must not be empty; specify a path or omit the key".to_owned()),
         text => Ok(problems.source.resolve(text)),
@@ -154,9 +148,9 @@ fn read<'d>(mut root: Table<'d>, problems: &'d Problems<'d>) -> Option<FrontendF
     frontend.finish();
 
     let interfaces = read_interfaces(&mut root);
-    if let Some(address) = address
-        .as_ref()
-        .filter(|a| !a.value.is_unspecified() && !interfaces.is_empty())
+    if let Some(address) = &address
+        && !address.value.is_unspecified()
+        && !interfaces.is_empty()
     {
         problems.add(
             address.at,
@@ -168,6 +162,7 @@ fn read<'d>(mut root: Table<'d>, problems: &'d Problems<'d>) -> Option<FrontendF
             ),
         );
     }
+
     let addresses: Vec<(String, Located<String>)> = store
         .iter()
         .map(|address| ("frontend.store".to_owned(), address.clone()))
@@ -180,11 +175,13 @@ fn read<'d>(mut root: Table<'d>, problems: &'d Problems<'d>) -> Option<FrontendF
             problems.add(at, field, message);
         },
     );
+
     let overload = read_overload(&mut root);
     let leasequery = leasequery::read(&mut root, problems.source);
     let log = read_log(&mut root);
     let metrics = read_metrics(&mut root);
     root.finish();
+
     let port = port
         .and_then(|port| u16::try_from(port.value).ok())
         .unwrap_or(SERVER_PORT);
@@ -211,10 +208,24 @@ fn read<'d>(mut root: Table<'d>, problems: &'d Problems<'d>) -> Option<FrontendF
     })
 }
 
+fn parse_listen_address(text: &str) -> Result<Ipv6Addr, String> {
+    let reason = match text.parse::<Ipv6Addr>() {
+        Ok(address) if address.is_multicast() || address.is_unicast_link_local() => {
+            "is multicast or link-local"
+        }
+        Ok(address) if address.to_ipv4_mapped().is_none() => return Ok(address),
+        _ => "is not an IPv6 address",
+    };
+    Err(format!(
+        "`{text}` {reason}; omit the key to listen on all addresses"
+    ))
+}
+
 fn socket_path(source: &Source, text: &str) -> Result<PathBuf, String> {
     if text.is_empty() {
         return Err("must not be empty; specify a path or omit the key".to_owned());
     }
+
     let path = source.resolve(text);
     let len = path.as_os_str().len();
     if len > SOCKET_PATH_MAX {
@@ -231,9 +242,11 @@ fn read_overload(root: &mut Table<'_>) -> Overload {
     let Some(mut table) = root.table("overload") else {
         return config;
     };
+
     if let Some(priorities) = table.bool("priorities") {
         config.priorities = priorities.value;
     }
+
     let buffer = table.number(
         "receive_buffer_bytes",
         RECEIVE_BUFFER_LEN_MIN,
@@ -242,8 +255,10 @@ fn read_overload(root: &mut Table<'_>) -> Overload {
     if let Some(len) = buffer.and_then(|len| usize::try_from(len.value).ok()) {
         config.receive_buffer_len = len;
     }
+
     let threads = table.number("send_threads", 0, SEND_THREADS_MAX);
     config.send_threads = threads.and_then(|threads| u8::try_from(threads.value).ok());
+
     table.finish();
     config
 }
@@ -256,6 +271,7 @@ fn read_interfaces(root: &mut Table<'_>) -> Vec<FrontendInterface> {
             "specify the interface name shown by `ip link`",
             |text| text.parse::<InterfaceName>().map(|_| text.to_owned()),
         );
+
         let has_link = table.has("link");
         let link = table.parsed("link", |text| {
             if text == Interface::ANY_LINK {
@@ -272,9 +288,9 @@ fn read_interfaces(root: &mut Table<'_>) -> Vec<FrontendInterface> {
                 "specify the link for clients on this interface, or set `relays = true`",
             );
         }
-        if let Some(interface) = interface
-            .as_ref()
-            .filter(|i| out.iter().any(|other| other.name == i.value))
+
+        if let Some(interface) = &interface
+            && out.iter().any(|other| other.name == interface.value)
         {
             let message = format!(
                 "`{}` is listed twice; merge the two entries",
@@ -282,6 +298,7 @@ fn read_interfaces(root: &mut Table<'_>) -> Vec<FrontendInterface> {
             );
             table.problem(interface.at, "name", message);
         }
+
         table.finish();
         if let Some(interface) = interface {
             out.push(FrontendInterface {

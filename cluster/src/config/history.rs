@@ -14,6 +14,7 @@ const KEEP_MIN: Duration = Duration::from_secs(3600);
 /// Reads the table, if present. `data` is the node's data directory.
 pub(super) fn read(root: &mut Table<'_>, source: &Source, data: &Path) -> Option<HistoryConfig> {
     let mut table = root.table("history")?;
+
     table.declare("keep", Shape::Duration(None), true);
     let keep = table.required("keep", "specify how long to keep the lease history, such as \"90d\"", |text| {
         let keep = parse_duration(text)?;
@@ -22,6 +23,7 @@ pub(super) fn read(root: &mut Table<'_>, source: &Source, data: &Path) -> Option
         }
         Ok(keep)
     });
+
     let path = |text: &str| match text {
         "" => Err("must not be empty; specify a path or omit the key".to_owned()),
         text => Ok(source.resolve(text)),
@@ -29,11 +31,10 @@ pub(super) fn read(root: &mut Table<'_>, source: &Source, data: &Path) -> Option
     let dir = table
         .parsed("folder", path)
         .map_or_else(|| data.join("history"), |dir| dir.value);
-    let (file, syslog, hash_key) = (
-        table.parsed("file", path),
-        table.parsed("syslog", path),
-        table.parsed("hash_key", path),
-    );
+
+    let file = table.parsed("file", path);
+    let syslog = table.parsed("syslog", path);
+    let hash_key = table.parsed("hash_key", path);
     if let (Some(_), Some(syslog)) = (&file, &syslog) {
         table.problem(
             syslog.at,
@@ -41,6 +42,7 @@ pub(super) fn read(root: &mut Table<'_>, source: &Source, data: &Path) -> Option
             "conflicts with `file`; set only one of them",
         );
     }
+
     let to = file
         .map(|file| LinesTarget::File(file.value))
         .or(syslog.map(|socket| LinesTarget::Syslog(socket.value)));
@@ -48,6 +50,7 @@ pub(super) fn read(root: &mut Table<'_>, source: &Source, data: &Path) -> Option
         table.problem(key.at, "hash_key", "requires `file` or `syslog`");
     }
     table.finish();
+
     let lines = to.map(|to| LinesConfig {
         to,
         hash_key: hash_key.map(|key| key.value),

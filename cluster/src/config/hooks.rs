@@ -58,38 +58,23 @@ fn read_hook(table: &mut Table<'_>, source: &Source) -> Option<HookConfig> {
         "name the hook, such as \"billing\"",
         name("hook name"),
     );
-    for key in ["events", "links", "pools", "program"]
-        .into_iter()
-        .filter(|key| table.is_empty_list(key))
-    {
+
+    for key in ["events", "links", "pools", "program"] {
+        if !table.is_empty_list(key) {
+            continue;
+        }
         table.problem(
             table.offset(key),
             key,
             "must not be empty; add a value or omit the key",
         );
     }
-    let (is_accounting, events_at) = (table.has("radius"), table.offset("events"));
-    let listed = values(table.list("events", |text| {
-        let valid = EventType::ALL.map(EventType::name).join(", ");
-        let found = EventType::ALL.into_iter().find(|kind| kind.name() == text);
-        found.ok_or_else(|| format!("unknown event `{text}`; valid events: {valid}"))
-    }));
-    let mut events = EventType::ALL.to_vec();
-    events.retain(|kind| {
-        listed.contains(kind) || listed.is_empty() && (is_accounting || *kind != EventType::Renewed)
-    });
-    if is_accounting
-        && EventType::ALL
-            .iter()
-            .any(|kind| *kind != EventType::Renewed && !events.contains(kind))
-    {
-        table.problem(
-            events_at,
-            "events",
-            "every accounting session must start and stop; only `renewed` may be left out",
-        );
-    }
-    let [links, pools] = ["links", "pools"].map(|key| values(table.list(key, non_empty)));
+
+    let is_accounting = table.has("radius");
+    let events = read_events(table, is_accounting);
+    let links = values(table.list("links", non_empty));
+    let pools = values(table.list("pools", non_empty));
+
     let timeout = read_timeout(table);
     let concurrency = table
         .number("concurrency", 1, 64)
@@ -102,6 +87,7 @@ fn read_hook(table: &mut Table<'_>, source: &Source) -> Option<HookConfig> {
     let queue_bytes = table
         .parsed("queue_size", parse_queue_size)
         .map_or(default_bytes, |it| it.value);
+
     let target = read_target(table, source)?;
     Some(HookConfig {
         name: name?.value,
@@ -121,6 +107,38 @@ fn read_hook(table: &mut Table<'_>, source: &Source) -> Option<HookConfig> {
     })
 }
 
+/// By default a hook gets all events, except that only accounting gets `renewed`.
+fn read_events(table: &mut Table<'_>, is_accounting: bool) -> Vec<EventType> {
+    let events_at = table.offset("events");
+    let listed = values(table.list("events", parse_event));
+
+    let mut events = EventType::ALL.to_vec();
+    if !listed.is_empty() {
+        events.retain(|kind| listed.contains(kind));
+    } else if !is_accounting {
+        events.retain(|kind| *kind != EventType::Renewed);
+    }
+
+    if is_accounting
+        && EventType::ALL
+            .iter()
+            .any(|kind| *kind != EventType::Renewed && !events.contains(kind))
+    {
+        table.problem(
+            events_at,
+            "events",
+            "every accounting session must start and stop; only `renewed` may be left out",
+        );
+    }
+    events
+}
+
+fn parse_event(text: &str) -> Result<EventType, String> {
+    let valid = EventType::ALL.map(EventType::name).join(", ");
+    let found = EventType::ALL.into_iter().find(|kind| kind.name() == text);
+    found.ok_or_else(|| format!("unknown event `{text}`; valid events: {valid}"))
+}
+
 fn read_target(table: &mut Table<'_>, source: &Source) -> Option<Target> {
     let radius_keys = ["radius", "secret_file", "user_name", "attributes"];
     check_kind(
@@ -131,21 +149,24 @@ fn read_target(table: &mut Table<'_>, source: &Source) -> Option<Target> {
             &radius_keys,
         ],
     );
+
     let secret_file = read_path(table, "secret_file", source);
     let webhook = read_http(table, source, secret_file.clone()).map(Target::Webhook);
     let radius = radius::read(table, RADIUS_PORT, secret_file).map(Target::Radius);
+
     let path = |text: &str| non_empty(text).map(|text| source.resolve(&text));
     let command = values(table.list("program", non_empty));
-    let [read, write] = ["read", "write"].map(|key| values(table.list(key, path)));
+    let read = values(table.list("read", path));
+    let write = values(table.list("write", path));
     let kea = table.bool("kea").is_some_and(|it| it.value);
     let one_lease_per_call = table.bool("one_lease_per_call").is_some_and(|it| it.value);
+
     let Some((program, args)) = command.split_first() else {
         return webhook.or(radius);
     };
-    let (path, args) = (source.resolve(program), args.to_vec());
     Some(Target::Program(ProgramConfig {
-        path,
-        args,
+        path: source.resolve(program),
+        args: args.to_vec(),
         read,
         write,
         kea,
@@ -178,6 +199,7 @@ pub(super) fn protect(node: &mut StoreConfig, source: &Source, http_key: Option<
         node.data_dir.clone(),
         PathBuf::from("/proc/self"),
     ];
+
     paths.extend(OTHER_KEYS.map(|dir| source.resolve(dir)));
     paths.extend(security_text(&node.security).1.map(|tls| tls.key.clone()));
     paths.extend(http_key.map(Path::to_owned));
@@ -194,12 +216,14 @@ pub(super) fn protect(node: &mut StoreConfig, source: &Source, http_key: Option<
             paths.push(file.clone());
         }
     }
+
     for lookup in node.lookups.iter().flat_map(|all| &all.lookups) {
         paths.push(match &lookup.target {
             LookupTarget::Http(http) => http.secret_file.clone(),
             LookupTarget::Radius(radius) => radius.secret_file.clone(),
         });
     }
+
     let mut programs = Vec::new();
     for hook in &mut node.hooks {
         match &mut hook.target {
@@ -208,6 +232,7 @@ pub(super) fn protect(node: &mut StoreConfig, source: &Source, http_key: Option<
             Target::Program(program) => programs.push(program),
         }
     }
+
     for program in programs {
         program.protected.clone_from(&paths);
     }
@@ -281,6 +306,7 @@ impl<'c> HookText<'c> {
                 }
             }
         };
+
         let unit = UNITS
             .into_iter()
             .find(|(_, bytes)| hook.queue_bytes.is_multiple_of(*bytes));

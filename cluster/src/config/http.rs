@@ -14,6 +14,7 @@ pub(super) fn read(
     security: Option<&SecurityConfig>,
 ) -> Option<HttpConfig> {
     let mut table = root.table("http")?;
+
     let listen = table.required(
         "listen",
         "specify the address and port to listen on, such as \"[::]:8547\"",
@@ -26,6 +27,7 @@ pub(super) fn read(
             "HTTPS needs [tls]; remove either [http] or `insecure_loopback`",
         );
     }
+
     let is_supplied = table.has("cert") || table.has("key");
     let path = |text: &str| Ok(source.resolve(text));
     let [cert, key] = ["cert", "key"].map(|name| match is_supplied {
@@ -36,11 +38,13 @@ pub(super) fn read(
         ),
         false => table.parsed(name, path),
     });
+
     let rate = table
         .number("requests_per_second", 1, 1_000_000)
         .and_then(|rate| rate.value.try_into().ok());
     let proxy = table.table("proxy").and_then(read_proxy);
     table.finish();
+
     Some(HttpConfig {
         listen: listen?.value,
         certificate: cert.zip(key).map(|(cert, key)| HttpsFiles {

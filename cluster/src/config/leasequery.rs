@@ -14,6 +14,7 @@ const CONNECTIONS_MAX: u64 = 64;
 
 pub(super) fn read(root: &mut Table<'_>, source: &Source) -> Option<LeasequeryConfig> {
     let mut table = root.table("leasequery")?;
+
     if !table.has("allow") || table.is_empty_list("allow") {
         table.missing(
             "allow",
@@ -25,6 +26,7 @@ pub(super) fn read(root: &mut Table<'_>, source: &Source) -> Option<LeasequeryCo
         .into_iter()
         .map(|prefix| prefix.value)
         .collect();
+
     let [bulk, active, insecure] =
         ["bulk", "active", "insecure"].map(|key| table.bool(key).is_some_and(|flag| flag.value));
     let connections = table
@@ -37,6 +39,7 @@ pub(super) fn read(root: &mut Table<'_>, source: &Source) -> Option<LeasequeryCo
         .collect();
     let has_tls = table.has("tls");
     let tls = table.table("tls").and_then(|tls| read_tls(tls, source));
+
     for (key, is_wrong, message) in [
         (
             "active",
@@ -59,6 +62,7 @@ pub(super) fn read(root: &mut Table<'_>, source: &Source) -> Option<LeasequeryCo
         }
     }
     table.finish();
+
     Some(LeasequeryConfig {
         allow,
         bulk,

@@ -33,6 +33,7 @@ pub(super) fn check_node_count(table: &Table<'_>, store: &StoreFile) {
         SecurityConfig::InsecureLoopback => 0,
     };
     let nodes = store.process.nodes.len().max(learned);
+
     if nodes == 1 {
         let message = "only one node is listed: its disk holds the only copy of the leases, and frontends cannot \
              start or be granted ranges while it is down; use three nodes in production";
@@ -55,7 +56,9 @@ pub(super) fn check_locations(table: &Table<'_>, store: &StoreFile) {
         let message = "`~` is not expanded; use the full path of the home directory";
         table.warning(table.offset("data"), "data", message);
     }
-    let (listen, own) = (store.process.listen, &store.process.advertise);
+
+    let listen = store.process.listen;
+    let own = &store.process.advertise;
     if listen.ip().is_loopback() && !is_loopback(own)
         || !own.ends_with(&format!(":{}", listen.port()))
     {
@@ -64,6 +67,7 @@ pub(super) fn check_locations(table: &Table<'_>, store: &StoreFile) {
         );
         table.warning(table.offset("listen"), "listen", message);
     }
+
     for node in &store.process.nodes {
         let host = node
             .address
@@ -93,9 +97,11 @@ pub(super) fn check_secrets(root: &mut Table<'_>, store: &StoreFile) {
     {
         table.warning(table.offset("hash_key"), "hash_key", error.to_string());
     }
+
     if let (Err(error), Some(table)) = (store.process.check_dns_keys(), root.table("dns")) {
         table.warning(table.offset("keys"), "keys", error.to_string());
     }
+
     let https = store
         .http
         .as_ref()
@@ -103,11 +109,13 @@ pub(super) fn check_secrets(root: &mut Table<'_>, store: &StoreFile) {
     if let (Some(Err(error)), Some(table)) = (https, root.table("http")) {
         table.warning(table.offset("cert"), "cert", error.to_string());
     }
+
     for (table, hook) in root.tables("hook").iter().zip(&store.process.hooks) {
         if let Err(error) = leasehold_store_hooks::Receiver::open(hook) {
             table.warning(table.offset("name"), "name", error.to_string());
         }
     }
+
     for (table, lookup) in root
         .tables("lookup")
         .iter()
@@ -161,6 +169,7 @@ pub(super) fn check_reachable(root: &mut Table<'_>, frontend: &FrontendFile) {
             }
         }
     }
+
     let existing: BTreeSet<_> = nix::ifaddrs::getifaddrs()
         .into_iter()
         .flatten()
@@ -215,6 +224,7 @@ fn key_of(error: &TlsError) -> &'static str {
     }
 }
 
+/// `expected` is the cluster, role and name of a node, or `None` for an admin profile.
 pub(super) fn check_certificates(
     table: &Table<'_>,
     files: &TlsFiles,
@@ -240,6 +250,7 @@ pub(super) fn check_certificates(
             table.warning(table.offset(key), key, format!("{} {why}", path.display()));
         }
     }
+
     if files.crl.is_none() && expected.is_some() {
         let message = "not set, so revoked certificates are accepted; set it to the CA's crl.pem";
         table.warning(table.at, "crl", message);
@@ -247,6 +258,7 @@ pub(super) fn check_certificates(
     if !all_readable {
         return;
     }
+
     let material = match Material::load(files) {
         Ok(material) => material,
         Err(error) => {
@@ -254,6 +266,7 @@ pub(super) fn check_certificates(
             return table.warning(table.offset(key), key, error.to_string());
         }
     };
+
     let found = material.identity();
     if let Some((cluster, role, name)) = expected
         && (found.cluster(), found.role(), found.name()) != (cluster, role, name)
@@ -277,6 +290,7 @@ pub(super) fn check_certificates(
         );
         table.warning(table.offset("cert"), "cert", message);
     }
+
     let now = SystemTime::now()
         .duration_since(UNIX_EPOCH)
         .unwrap_or_default()

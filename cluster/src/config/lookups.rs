@@ -46,6 +46,7 @@ pub(super) fn read(root: &mut Table<'_>, source: &Source) -> Option<LookupsConfi
         }
         table.finish();
     }
+
     (!lookups.is_empty()).then_some(LookupsConfig {
         lookups,
         read_host: leasehold_http::read_host,
@@ -58,6 +59,7 @@ fn read_lookup(table: &mut Table<'_>, source: &Source) -> Option<LookupConfig> {
         "name the lookup, such as \"crm\"",
         name("lookup name"),
     );
+
     let timeout = read_timeout(table).unwrap_or(TIMEOUT);
     let concurrency = table
         .number("concurrency", 1, 512)
@@ -67,6 +69,7 @@ fn read_lookup(table: &mut Table<'_>, source: &Source) -> Option<LookupConfig> {
         .map_or(ANSWERS_MAX, |it| it.value);
     table.declare("refresh", Shape::Duration(Some(NO_REFRESH)), false);
     let refresh = table.parsed("refresh", parse_refresh);
+
     let radius_keys = [
         "radius",
         "secret_file",
@@ -77,6 +80,7 @@ fn read_lookup(table: &mut Table<'_>, source: &Source) -> Option<LookupConfig> {
         "session_limit_message",
     ];
     check_kind(table, &[&["url", "secret_file", "ca"], &radius_keys]);
+
     let secret_file = read_path(table, "secret_file", source);
     let http = read_http(table, source, secret_file.clone()).map(LookupTarget::Http);
     let responses = radius::read_responses(table);
@@ -87,6 +91,7 @@ fn read_lookup(table: &mut Table<'_>, source: &Source) -> Option<LookupConfig> {
             ..config
         })
     });
+
     Some(LookupConfig {
         name: name?.value,
         timeout,
@@ -154,6 +159,7 @@ impl<'c> LookupText<'c> {
                 Some(&config.responses),
             ),
         };
+
         Self {
             name: &lookup.name,
             target,

@@ -109,6 +109,7 @@ fn print_effective(file: &Path) -> Result<(), Failure> {
     let Checked {
         config, warnings, ..
     } = AnyConfig::check(file).map_err(|errors| Failure::new(ExitKind::Configuration, errors))?;
+
     // Reload by absolute path, so that the printed paths stay valid wherever the output is saved.
     let absolute = std::path::absolute(file)
         .ok()
@@ -120,6 +121,7 @@ fn print_effective(file: &Path) -> Result<(), Failure> {
             format!("{}: {error}", file.display()),
         )
     })?;
+
     if !warnings.is_empty() {
         output::eprint(lines(&warnings));
     }

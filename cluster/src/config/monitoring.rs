@@ -59,32 +59,39 @@ pub(super) fn read_log(root: &mut Table<'_>) -> LogConfig {
     let Some(mut table) = root.table("log") else {
         return LogConfig::default();
     };
-    let level = table.parsed("level", |text| {
-        [
-            LogLevel::Error,
-            LogLevel::Warn,
-            LogLevel::Info,
-            LogLevel::Debug,
-            LogLevel::Trace,
-        ]
-        .into_iter()
-        .find(|level| level.as_str() == text)
-        .ok_or_else(|| {
-            format!("invalid log level `{text}`: expected error, warn, info, debug or trace")
-        })
-    });
-    let format = table.parsed("format", |text| match text {
+
+    let level = table.parsed("level", parse_level);
+    let format = table.parsed("format", parse_format);
+    table.finish();
+
+    LogConfig {
+        level: level.map(|l| l.value).unwrap_or_default(),
+        format: format.map(|f| f.value).unwrap_or_default(),
+    }
+}
+
+fn parse_level(text: &str) -> Result<LogLevel, String> {
+    let levels = [
+        LogLevel::Error,
+        LogLevel::Warn,
+        LogLevel::Info,
+        LogLevel::Debug,
+        LogLevel::Trace,
+    ];
+    let found = levels.into_iter().find(|level| level.as_str() == text);
+    found.ok_or_else(|| {
+        format!("invalid log level `{text}`: expected error, warn, info, debug or trace")
+    })
+}
+
+fn parse_format(text: &str) -> Result<LogFormat, String> {
+    match text {
         "text" => Ok(LogFormat::Text),
         "json" => Ok(LogFormat::Json),
         "journald" => Ok(LogFormat::Journald),
         _ => Err(format!(
             "invalid log format `{text}`: expected text, json or journald"
         )),
-    });
-    table.finish();
-    LogConfig {
-        level: level.map(|l| l.value).unwrap_or_default(),
-        format: format.map(|f| f.value).unwrap_or_default(),
     }
 }
 

@@ -26,12 +26,7 @@ pub(super) fn read(
             "must not be empty; list the servers",
         );
     }
-    let servers = table.list("radius", |text| {
-        let server = text.parse().or_else(|_| text.parse().map(|ip: IpAddr| SocketAddr::new(ip, default_port)));
-        server.ok().filter(|server| server.port() != 0).ok_or_else(|| {
-            format!("`{text}` is not an address such as \"192.0.2.1:{default_port}\" or \"[2001:db8::1]:{default_port}\"")
-        })
-    });
+    let servers = table.list("radius", |text| parse_server(text, default_port));
     if let Some(excess) = servers.get(SERVERS_MAX) {
         table.problem(
             excess.at,
@@ -39,9 +34,11 @@ pub(super) fn read(
             format!("can list at most {SERVERS_MAX} servers"),
         );
     }
+
     let user_name = table
         .parsed("user_name", UserName::parse)
         .map(|name| name.value);
+
     let mut attributes = Vec::new();
     if let Some(mut listed) = table.table("attributes") {
         for (name, at, value) in listed.rest() {
@@ -52,13 +49,27 @@ pub(super) fn read(
         }
     }
     attributes.sort_by(|one, other| one.name.cmp(&other.name));
-    servers.first()?;
+
+    if servers.is_empty() {
+        return None;
+    }
     Some(RadiusConfig {
         servers: servers.into_iter().map(|server| server.value).collect(),
         secret_file: secret_file?,
         user_name: user_name.or_else(|| UserName::parse("duid").ok())?,
         attributes,
         responses: ResponseConfig::default(),
+    })
+}
+
+/// Parses an IP address with an optional port.
+fn parse_server(text: &str, default_port: u16) -> Result<SocketAddr, String> {
+    let server = match text.parse::<IpAddr>() {
+        Ok(ip) => Some(SocketAddr::new(ip, default_port)),
+        Err(_) => text.parse::<SocketAddr>().ok(),
+    };
+    server.filter(|server| server.port() != 0).ok_or_else(|| {
+        format!("`{text}` is not an address such as \"192.0.2.1:{default_port}\" or \"[2001:db8::1]:{default_port}\"")
     })
 }
 
@@ -91,6 +102,7 @@ fn attribute_value(value: &DeValue<'_>) -> Result<AttributeValue, String> {
                 .get_ref()
                 .as_str()
         });
+
     match (value, expression) {
         (_, Some(expression)) => Ok(AttributeValue::Expression(expression.to_owned())),
         (DeValue::String(text), _) => Ok(AttributeValue::Text(text.to_string())),

@@ -97,6 +97,7 @@ fn read<'d>(mut root: Table<'d>, problems: &'d Problems<'d>) -> Option<StoreFile
         );
         return None;
     };
+
     let own_name = store.required(
         "name",
         "specify the node name used in its certificate",
@@ -119,6 +120,7 @@ fn read<'d>(mut root: Table<'d>, problems: &'d Problems<'d>) -> Option<StoreFile
         "specify the address and port to listen on, such as \"[::]:7547\"",
         listen_address,
     );
+
     let bootstrap = store.bool("bootstrap").is_none_or(|allowed| allowed.value);
     let bootstrap_until = store.parsed("bootstrap_until", |text| {
         text.parse::<Timestamp>()
@@ -142,6 +144,7 @@ fn read<'d>(mut root: Table<'d>, problems: &'d Problems<'d>) -> Option<StoreFile
             problems.add(at, field, message);
         },
     );
+
     let log = read_log(&mut root);
     let metrics = read_metrics(&mut root);
     let history = history::read(
@@ -169,7 +172,9 @@ fn read<'d>(mut root: Table<'d>, problems: &'d Problems<'d>) -> Option<StoreFile
     let hooks = hooks::read(&mut root, problems.source);
     let lookups = lookups::read(&mut root, problems.source);
     root.finish();
-    let (name, listen) = (own_name?.value, listen?.value);
+
+    let name = own_name?.value;
+    let listen = listen?.value;
     let advertise = nodes
         .iter()
         .find(|node| node.name == name)
@@ -194,6 +199,7 @@ fn read<'d>(mut root: Table<'d>, problems: &'d Problems<'d>) -> Option<StoreFile
         lookups,
         restore: None,
     };
+
     let http_key = http
         .as_ref()
         .and_then(|http| Some(http.certificate.as_ref()?.key.as_path()));
@@ -218,6 +224,7 @@ fn read_nodes(
             "add a [[store.node]] table for each initial store node, including this one",
         );
     }
+
     let listed = !tables.is_empty();
     let mut nodes: Vec<NodeAddress> = Vec::new();
     let mut addresses = Vec::new();
@@ -233,8 +240,11 @@ fn read_nodes(
             "specify the node's address and port, such as \"store-1:7547\"",
             peer_address,
         );
+
         for other in &nodes {
-            if let Some(node) = node.as_ref().filter(|node| node.value == other.name) {
+            if let Some(node) = &node
+                && node.value == other.name
+            {
                 table.problem(
                     node.at,
                     "name",
@@ -244,9 +254,8 @@ fn read_nodes(
                     ),
                 );
             }
-            if let Some(address) = address
-                .as_ref()
-                .filter(|address| address.value == other.address)
+            if let Some(address) = &address
+                && address.value == other.address
             {
                 table.problem(
                     address.at,
@@ -255,6 +264,7 @@ fn read_nodes(
                 );
             }
         }
+
         table.finish();
         match (node, address) {
             (Some(node), Some(address)) => {
@@ -267,6 +277,8 @@ fn read_nodes(
             _ => complete = false,
         }
     }
+
+    // If an entry is invalid, it may be this node's, and it has been reported already.
     if let Some(own_name) = own_name
         && listed
         && complete
@@ -286,10 +298,12 @@ fn read_raft(root: &mut Table<'_>) -> Timing {
     let Some(mut table) = root.table("raft") else {
         return default;
     };
+
     table.declare("heartbeat", Shape::Duration(None), false);
     table.declare("silence", Shape::Duration(None), false);
     let heartbeat = table.parsed("heartbeat", parse_duration);
     let silence = table.parsed("silence", parse_duration);
+
     let at = |field: &Option<Located<Duration>>, table: &Table<'_>| {
         field.as_ref().map_or(table.at, |f| f.at)
     };
@@ -299,6 +313,7 @@ fn read_raft(root: &mut Table<'_>) -> Timing {
         heartbeat: value(&heartbeat, default.heartbeat),
         silence: value(&silence, default.silence),
     };
+
     if timing.heartbeat.is_zero() {
         table.problem(
             at(&heartbeat, &table),

@@ -38,12 +38,14 @@ pub(super) fn check_kind(table: &Table<'_>, kinds: &[&[&str]]) {
         let names = Vec::from_iter(kinds.iter().map(|keys| format!("`{}`", keys[0])));
         return table.missing("url", &format!("set either {}", names.join(" or ")));
     };
+
     if own.contains(&"secret_file") && !table.has("secret_file") {
         table.missing(
             "secret_file",
             "specify the file with the secret that signs the requests",
         );
     }
+
     for (key, at) in table.keys() {
         if !own.contains(&key) && kinds.iter().any(|keys| keys.contains(&key)) {
             table.problem(
@@ -68,8 +70,10 @@ pub(super) fn read_http(
     source: &Source,
     secret_file: Option<PathBuf>,
 ) -> Option<WebhookConfig> {
-    let (url, at) = (table.parsed("url", str::parse::<Url>), table.offset("ca"));
+    let url = table.parsed("url", str::parse::<Url>);
+    let at = table.offset("ca");
     let ca = read_path(table, "ca", source);
+
     let url = url?.value;
     if ca.is_some() && !url.is_https() {
         table.problem(at, "ca", "requires a `url` that starts with https://");

@@ -29,7 +29,8 @@ pub(super) struct CertInfo {
 
 /// Returns `None` without TLS.
 pub(super) fn gather(security: &Security, files: Option<&TlsFiles>) -> Option<CertInfo> {
-    let (material, now) = (security.material()?, (unix_ms() / 1000).cast_signed());
+    let material = security.material()?;
+    let now = (unix_ms() / 1000).cast_signed();
     Some(CertInfo {
         identity: material.identity().to_string(),
         refused: material.rejection_reason(),
@@ -49,17 +50,7 @@ pub(super) fn check(cert: &CertInfo, expected: Option<&str>) -> Vec<Verdict> {
         .file
         .as_ref()
         .map_or_else(|| "CERT".to_owned(), |file| file.display().to_string());
-    let issue = |identity: &str| {
-        let mut parts = identity.rsplit('/');
-        let (name, role) = (
-            parts.next().unwrap_or_default(),
-            parts.next().unwrap_or_default(),
-        );
-        format!(
-            "run `leasehold certs issue --dir CA_DIR --role {role} --name {name}` and install the new \
-             files as `cert` and `key`"
-        )
-    };
+
     let renewal = if cert.renews {
         " and renews automatically"
     } else {
@@ -70,6 +61,7 @@ pub(super) fn check(cert: &CertInfo, expected: Option<&str>) -> Vec<Verdict> {
         cert.identity,
         duration(cert.expires_in_secs)
     ))];
+
     if let Some(expected) = expected.filter(|expected| *expected != cert.identity) {
         verdicts.push(finding(
             format!(
@@ -78,13 +70,13 @@ pub(super) fn check(cert: &CertInfo, expected: Option<&str>) -> Vec<Verdict> {
             ),
             format!(
                 "correct `name` or `cert` in the node's file; or {}",
-                issue(expected)
+                issue_advice(expected)
             ),
         ));
     } else if let Some(why) = &cert.refused {
         verdicts.push(finding(
             format!("other nodes will reject the certificate: {why}"),
-            issue(&cert.identity),
+            issue_advice(&cert.identity),
         ));
     } else {
         verdicts.extend(cert.warnings.iter().map(|warning| {
@@ -94,6 +86,7 @@ pub(super) fn check(cert: &CertInfo, expected: Option<&str>) -> Vec<Verdict> {
             )
         }));
     }
+
     if cert.valid_in_secs > 0 {
         verdicts.push(finding(
             format!(
@@ -112,6 +105,17 @@ pub(super) fn check(cert: &CertInfo, expected: Option<&str>) -> Vec<Verdict> {
         ));
     }
     verdicts
+}
+
+/// Says how to get a certificate for an identity, which ends with `/ROLE/NAME`.
+fn issue_advice(identity: &str) -> String {
+    let mut parts = identity.rsplit('/');
+    let name = parts.next().unwrap_or_default();
+    let role = parts.next().unwrap_or_default();
+    format!(
+        "run `leasehold certs issue --dir CA_DIR --role {role} --name {name}` and install the new \
+         files as `cert` and `key`"
+    )
 }
 
 /// The verdict on files that could not be loaded.

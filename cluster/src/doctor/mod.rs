@@ -50,6 +50,7 @@ pub(crate) fn run(command: &DoctorCommand) -> Result<(), Failure> {
     if let Some(dir) = &command.measure_disk {
         return output::print(json(&disk::measure(dir))?);
     }
+
     let mut files = command.files.clone();
     if files.is_empty() {
         files = ["store.toml", "frontend.toml"]
@@ -57,10 +58,13 @@ pub(crate) fn run(command: &DoctorCommand) -> Result<(), Failure> {
             .into();
         files.retain(|file| file.exists());
     }
-    let (runtime, mut report) = (runtime()?, Report::default());
+
+    let runtime = runtime()?;
+    let mut report = Report::default();
     for file in &files {
         runtime.block_on(node::check(file, &mut report));
     }
+
     let cluster_error = match command.store.access() {
         Ok(access) => runtime
             .block_on(cluster::examine(&access, &mut report))
@@ -74,6 +78,7 @@ pub(crate) fn run(command: &DoctorCommand) -> Result<(), Failure> {
             is_specified.then_some(failure)
         }
     };
+
     output::print(command.output.render(&report, Report::text)?)?;
     if let Ok(source @ (ProfileSource::File(_) | ProfileSource::Context(_))) =
         command.store.source()

@@ -93,6 +93,7 @@ impl Report {
         let all_passed = verdicts
             .iter()
             .all(|verdict| matches!(verdict, Verdict::Pass(_)));
+
         for verdict in verdicts {
             let subject = subject.to_owned();
             match verdict {
@@ -144,6 +145,7 @@ impl Report {
             .map(|note| note.subject.chars().count())
             .max()
             .unwrap_or(0);
+
         let mut lines = Vec::new();
         for (label, notes) in [("ok", &self.ok), ("not checked", &self.unchecked)] {
             for notes in notes.chunk_by(|a, b| (&a.subject, a.check) == (&b.subject, b.check)) {
@@ -155,6 +157,7 @@ impl Report {
                 ));
             }
         }
+
         let texts = |findings: &[Finding]| {
             let alike = findings
                 .chunk_by(|a, b| matches!(a, Finding::Local { .. }) && a.heading() == b.heading());

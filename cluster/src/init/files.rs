@@ -43,6 +43,7 @@ pub(super) fn write(site: &Site, dir: &Path, packaged: bool) -> Result<(), Failu
     write_checked(&dir.join("network.toml"), &network_toml(site))?;
     create_private_dir(&dir.join("authority"))?;
     let ca = CertificateAuthority::create(&dir.join("authority"), &site.cluster)?;
+
     let member = |node: &Node| StoreMember {
         name: node.name.clone(),
         address: site.address_of(node),
@@ -58,30 +59,25 @@ pub(super) fn write(site: &Site, dir: &Path, packaged: bool) -> Result<(), Failu
         bootstrap_until: Some(Timestamp::now() + FIRST_START_WITHIN),
     };
     let signer = site.has_signer.then(|| ca.signer()).transpose()?;
+
     let write_role = |dir: &Path, role: Role, name: &str, text: String| {
-        let mut hosts = Vec::new();
-        if let Some(node) = site.stores.iter().find(|node| node.name == name) {
-            let address = site.address_of(node);
-            hosts = hosts_of(&address);
-            if node.host.is_none() && !is_loopback(&address) {
-                add_host_names(&mut hosts, &own_host_names(&address));
-            }
-        }
         write_certificate(
             &ca,
             signer.as_deref(),
             &dir.join(role.as_str()),
             role,
             name,
-            &hosts,
+            &certificate_hosts(site, name),
         )?;
         write_checked(&dir.join(format!("{role}.toml")), &text)
     };
     let write_node = |node: &Node, role: Role, text: String| -> Result<(), Failure> {
-        let dir = node
-            .host
-            .as_ref()
-            .map_or(dir.to_owned(), |host| dir.join("machines").join(host));
+        let dir = match &node.host {
+            Some(host) => dir.join("machines").join(host),
+            None => dir.to_owned(),
+        };
+
+        // Nodes on the same machine share one viewer profile.
         if !dir.join("viewer.toml").exists() {
             let viewer = Identity::new(ca.cluster(), role, node.name.as_str())
                 .map_err(Failure::usage)?
@@ -95,6 +91,7 @@ pub(super) fn write(site: &Site, dir: &Path, packaged: bool) -> Result<(), Failu
         }
         write_role(&dir, role, &node.name, text)
     };
+
     for node in &site.stores {
         write_node(
             node,
@@ -102,6 +99,7 @@ pub(super) fn write(site: &Site, dir: &Path, packaged: bool) -> Result<(), Failu
             texts.store(&node.name, &site.address_of(node)),
         )?;
     }
+
     let attached = site.interface.clone().map(|name| (name, "lan".to_owned()));
     for node in &site.frontends {
         write_node(
@@ -114,10 +112,25 @@ pub(super) fn write(site: &Site, dir: &Path, packaged: bool) -> Result<(), Failu
             ),
         )?;
     }
+
     FirstStart::of(&dir.join("admin.toml"))
         .create()
         .map_err(|error| write_error(dir, &error))?;
     write_role(dir, Role::Admin, "admin", texts.profile(Role::Admin))
+}
+
+/// The host names and addresses for a certificate. Only store nodes have any.
+fn certificate_hosts(site: &Site, name: &str) -> Vec<String> {
+    let Some(node) = site.stores.iter().find(|node| node.name == name) else {
+        return Vec::new();
+    };
+
+    let address = site.address_of(node);
+    let mut hosts = hosts_of(&address);
+    if node.host.is_none() && !is_loopback(&address) {
+        add_host_names(&mut hosts, &own_host_names(&address));
+    }
+    hosts
 }
 
 fn write_certificate(
@@ -139,6 +152,7 @@ fn write_certificate(
             signer.is_some(),
         )?
         .files;
+
     let install = || -> std::io::Result<()> {
         fs::rename(&issued.cert, cert_dir.join("cert.pem"))?;
         fs::rename(&issued.key, cert_dir.join("key.pem"))?;
@@ -154,12 +168,14 @@ fn write_certificate(
     install().map_err(|error| write_error(cert_dir, &error))
 }
 
+/// Writes a file, and fails if it does not load as a valid configuration.
 fn write_checked(path: &Path, text: &str) -> Result<(), Failure> {
     let written = fs::File::create(path).and_then(|mut file| {
         file.write_all(text.as_bytes())
             .and_then(|()| file.sync_all())
     });
     written.map_err(|error| write_error(path, &error))?;
+
     AnyConfig::load(path).map(drop).map_err(|errors| {
         let lines: Vec<String> = errors
             .0
@@ -180,16 +196,19 @@ fn list(items: impl Iterator<Item = String>) -> toml::Value {
 
 fn network_toml(site: &Site) -> String {
     let mut text = "# After editing this file, run: leasehold network apply FILE\n".to_owned();
+
     text += &format!(
         "\nfrontends = {}\n",
         list(site.frontends.iter().map(|node| node.name.clone()))
     );
+
     if !site.dns.is_empty() {
         text += &format!(
             "\n[options]\ndns_servers = {}\n",
             list(site.dns.iter().map(ToString::to_string))
         );
     }
+
     let prefix = site.prefix;
     text += &format!("\n[[link]]\nname = \"lan\"\nprefixes = [\"{prefix}\"]\n");
     text += &format!("pool = [{{ addresses = \"{prefix}\" }}");

@@ -45,10 +45,12 @@ pub(crate) fn run(mut command: InitCommand) -> Result<(), Failure> {
     {
         prompts::prompt(&mut command, &mut terminal, &mut std::io::stdin().lock())?;
     }
+
     let site = Site::from_command(&command).map_err(Failure::usage)?;
     if command.start {
         require_systemd()?;
     }
+
     write(&site, &dir)?;
     output::print(site.summary(&dir))?;
     if command.start {
@@ -58,7 +60,7 @@ pub(crate) fn run(mut command: InitCommand) -> Result<(), Failure> {
     }
 }
 
-/// The CA or the other machines' files may have been moved away since.
+/// Any one of the three is enough, because the CA or the other machines' files may have been moved away.
 fn has_site(dir: &Path) -> bool {
     let has = |name| dir.join(name).exists();
     has("admin.toml") && (has("store.toml") || has("authority") || has("machines"))
@@ -87,15 +89,17 @@ fn write(site: &Site, dir: &Path) -> Result<(), Failure> {
         .prefix(".init-")
         .tempdir_in(dir)
         .map_err(failed)?;
+
     // A single-machine site outside the package directory is a trial, and keeps its data in its own directory.
     let is_packaged =
         dir == Path::new(PACKAGE_DIR) || site.stores.iter().any(|node| node.host.is_some());
     files::write(site, staging.path(), is_packaged)?;
-    for name in files::TOP_LEVEL
-        .iter()
-        .filter(|name| staging.path().join(name).exists())
-    {
-        fs::rename(staging.path().join(name), dir.join(name)).map_err(failed)?;
+
+    for name in files::TOP_LEVEL {
+        let staged = staging.path().join(name);
+        if staged.exists() {
+            fs::rename(staged, dir.join(name)).map_err(failed)?;
+        }
     }
     fs::File::open(dir)
         .and_then(|dir| dir.sync_all())

@@ -34,25 +34,28 @@ impl<W: Write, R: BufRead> Prompter<'_, W, R> {
                 format!(" [{default}]")
             };
             let _ = write!(self.out, "{question}{hint}: ").and_then(|()| self.out.flush());
+
             let mut answer = String::new();
             if !self.input.read_line(&mut answer).is_ok_and(|len| len > 0) {
                 break;
             }
-            match parse(
-                Some(answer.trim())
-                    .filter(|answer| !answer.is_empty())
-                    .unwrap_or(default),
-            ) {
+
+            let answer = match answer.trim() {
+                "" => default,
+                given => given,
+            };
+            match parse(answer) {
                 Ok(answer) => return Ok(answer),
                 Err(reason) => drop(writeln!(self.out, "  {}", output::brief(&reason))),
             }
         }
+
         Err(Failure::usage(
             "\nNo files were written. Run `leasehold init --help` to list the options.",
         ))
     }
 
-    /// Prompts for a list. `none` means an empty list.
+    /// Prompts for a list. `none` means an empty list. `counts` has the allowed lengths, or is empty to allow any.
     fn prompt_list<T>(
         &mut self,
         question: &str,
@@ -81,18 +84,22 @@ impl<W: Write, R: BufRead> Prompter<'_, W, R> {
 
 /// Returns the name and prefix of each local interface that has a routable IPv6 address.
 fn interfaces() -> Vec<(String, String)> {
-    let with_prefix = |(name, address, length): (String, Ipv6Addr, u32)| {
-        Some((
-            name,
-            Prefix::containing(address.to_bits(), length)
-                .ok()?
-                .to_string(),
-        ))
-    };
-    local_addresses()
-        .into_iter()
-        .filter_map(with_prefix)
-        .collect()
+    let mut found = Vec::new();
+    for (name, address, length) in local_addresses() {
+        if let Ok(prefix) = Prefix::containing(address.to_bits(), length) {
+            found.push((name, prefix.to_string()));
+        }
+    }
+    found
+}
+
+fn parse_interface_name(word: &str) -> Result<String, String> {
+    if word.contains('/') || word.parse::<Ipv6Addr>().is_ok() {
+        return Err(format!(
+            "`{word}` is not an interface name; enter a name such as eth0"
+        ));
+    }
+    Ok(word.to_owned())
 }
 
 pub(super) fn prompt(
@@ -106,6 +113,7 @@ pub(super) fn prompt(
             "Store node hostnames (three or five, or none to run everything on this machine)";
         command.store = prompter.prompt_list(question, "none", &[0, 1, 3, 5], parse_host)?;
     }
+
     if command.frontend.is_empty() && !command.store.is_empty() {
         let first = command.store[..command.store.len().min(2)].join(" ");
         command.frontend = prompter.prompt_list(
@@ -115,16 +123,9 @@ pub(super) fn prompt(
             parse_host,
         )?;
     }
+
     let local_interfaces = interfaces();
-    let name = |word: &str| {
-        if word.contains('/') || word.parse::<Ipv6Addr>().is_ok() {
-            Err(format!(
-                "`{word}` is not an interface name; enter a name such as eth0"
-            ))
-        } else {
-            Ok(word.to_owned())
-        }
-    };
+
     if command.interface.is_none() {
         let first = local_interfaces.first().map_or("none", |(name, _)| name);
         command.interface = prompter
@@ -132,7 +133,7 @@ pub(super) fn prompt(
                 "Frontend interface on the client link, or none",
                 first,
                 &[0, 1],
-                name,
+                parse_interface_name,
             )?
             .pop();
     }
@@ -142,10 +143,11 @@ pub(super) fn prompt(
                 "Frontend interface for relayed messages",
                 "none",
                 &[0, 1],
-                name,
+                parse_interface_name,
             )?
             .pop();
     }
+
     let default_prefix = local_interfaces
         .iter()
         .find(|(name, _)| Some(name) == command.interface.as_ref())
@@ -155,6 +157,7 @@ pub(super) fn prompt(
         default_prefix,
         parse_prefix,
     )?);
+
     if command.delegate.is_none() {
         let length = command.delegated_length.unwrap_or(56);
         let wide_enough = |word: &str| match parse_prefix(word)? {
@@ -172,6 +175,7 @@ pub(super) fn prompt(
             )?
             .pop();
     }
+
     if command.dns.is_empty() {
         let address = |word: &str| {
             word.parse::<Ipv6Addr>()
@@ -179,12 +183,14 @@ pub(super) fn prompt(
         };
         command.dns = prompter.prompt_list("DNS servers for clients", "none", &[], address)?;
     }
+
     if command.store.is_empty() && command.address.is_none() {
         let question = "Hostname or address of this machine, if other machines will join it";
         command.address = prompter
             .prompt_list(question, "none", &[0, 1], parse_address)?
             .pop();
     }
+
     if command.store.is_empty()
         && command.dir.is_none()
         && !command.start

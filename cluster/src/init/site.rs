@@ -52,6 +52,7 @@ impl Node {
     }
 }
 
+/// One node for each host, or a single one on this machine if there are no hosts.
 fn nodes(
     hosts: &[String],
     option: &str,
@@ -66,6 +67,7 @@ fn nodes(
             "{option} lists {duplicate} twice; each node needs a separate machine"
         ));
     }
+
     Ok((0..hosts.len().max(1))
         .map(|at| Node {
             name: name(at),
@@ -91,6 +93,7 @@ impl Site {
                 "--frontend accepts at most {FRONTENDS_MAX} machines; you can add more frontends later"
             ));
         }
+
         let letter = |at| ('a'..='z').nth(at).unwrap_or('z');
         Ok(Self {
             cluster: command.cluster.clone().unwrap_or_else(|| "site".to_owned()),
@@ -147,6 +150,7 @@ impl Site {
             };
             nodes.iter().map(name).collect::<Vec<_>>().join(", ")
         };
+
         let certificates = if self.has_signer {
             "certificates are renewed automatically"
         } else {
@@ -158,6 +162,7 @@ impl Site {
             }
             _ => "",
         };
+
         let login = self.http.login_hint(&self.address_of(&self.stores[0]));
         let login = login.map_or_else(String::new, |hint| format!("\n{hint}"));
         format!(
@@ -179,6 +184,7 @@ impl Site {
         let is_packaged = dir == Path::new(PACKAGE_DIR);
         let dir = shell_quote(&dir.display().to_string());
         let mut lines = vec!["\nNext:".to_owned()];
+
         for (node, services) in self.machines() {
             let units: Vec<String> = services
                 .iter()
@@ -199,6 +205,7 @@ impl Site {
                 ),
             }
         }
+
         // An active context would override the package's profile.
         let admin = if is_packaged && matches!(Contexts::selected(), Ok(None)) {
             "leasehold".to_owned()

@@ -41,6 +41,7 @@ pub(super) fn start(dir: &Path) -> Result<(), Failure> {
             "the files were written, but {what}; {logs}. {then}"
         ))
     };
+
     if !services::enable(&UNITS) {
         return Err(failed("the services failed to start"));
     }
@@ -48,6 +49,7 @@ pub(super) fn start(dir: &Path) -> Result<(), Failure> {
     FirstStart::of(&dir.join("admin.toml"))
         .run(&access)
         .map_err(|error| failed(&format!("bootstrapping failed: {}", error.message)))?;
+
     let wait_for = |what, is_ready: fn(&v1::StatusAnswer) -> bool| {
         let status = services::wait_for(async || {
             let request = access
@@ -56,17 +58,16 @@ pub(super) fn start(dir: &Path) -> Result<(), Failure> {
         });
         status.ok_or_else(|| failed(what))
     };
-    if wait_for("the store node is not responding", |status| {
+    let status = wait_for("the store node is not responding", |status| {
         status.incarnation > 0
-    })?
-    .network_version
-        > 0
-    {
+    })?;
+    if status.network_version > 0 {
         return Err(Failure::other(format!(
             "the services are running, but the store still contains an earlier site's data and network \
                  configuration; to replace that configuration, run `{apply}`"
         )));
     }
+
     let program = std::env::current_exe().unwrap_or_else(|_| "leasehold".into());
     let applied = Command::new(program)
         .args(["network", "apply"])
@@ -77,6 +78,7 @@ pub(super) fn start(dir: &Path) -> Result<(), Failure> {
     if !applied.is_ok_and(|status| status.success()) {
         return Err(failed("the network configuration could not be applied"));
     }
+
     wait_for("the frontend did not come up", |status| {
         status.relationships.iter().all(|r| r.primary_live)
     })?;

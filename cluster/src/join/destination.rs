@@ -76,15 +76,13 @@ impl<'t> Destination<'t> {
     /// Existing credentials are replaced only by a token for their name and CA. Any admin token of that CA replaces the
     /// local administrator.
     pub(super) fn check_replaceable(&self) -> Result<(), Failure> {
-        let (
-            Token {
-                role,
-                name,
-                ca_hash,
-                ..
-            },
-            file,
-        ) = (self.token, self.file(self.token.role));
+        let Token {
+            role,
+            name,
+            ca_hash,
+            ..
+        } = self.token;
+        let file = self.file(*role);
         let in_the_way = |path: &Path, remedy: &str| {
             Err(Failure::other(format!(
                 "{} already exists and will not be overwritten; {remedy}",
@@ -92,6 +90,9 @@ impl<'t> Destination<'t> {
             )))
         };
         let move_away = "move it away, or choose another directory with --dir";
+
+        // Without the file, only a key can be in the way, and an interrupted join may have written
+        // that.
         if file.symlink_metadata().is_err() {
             let key = self.credential(*role, "key.pem");
             return if key.exists() && !self.is_resumed {
@@ -100,6 +101,7 @@ impl<'t> Destination<'t> {
                 Ok(())
             };
         }
+
         let text = fs::read_to_string(&file).map_err(|error| write_error(&file, &error))?;
         match self.material(*role) {
             _ if !text.contains(&format!("{role}/cert.pem")) => in_the_way(&file, move_away),
@@ -169,7 +171,9 @@ impl<'t> Destination<'t> {
         text: &str,
     ) -> Result<(), Failure> {
         let v1::ClusterFiles { ca, crl, .. } = joined.cluster_files.clone().unwrap_or_default();
-        let (key, id) = (self.key(role)?, self.token.id());
+        let key = self.key(role)?;
+        let id = self.token.id();
+
         let mut contents = vec![("ca.pem", &ca), ("crl.pem", &crl), ("key.pem", &key)];
         if role == self.token.role {
             contents.extend([
@@ -180,12 +184,12 @@ impl<'t> Destination<'t> {
         } else {
             contents.push(("cert.pem", &joined.viewer_certificate));
         }
+
         create_private_dir(&self.dir.join(role.as_str()))?;
-        for (name, content) in contents
-            .into_iter()
-            .filter(|(_, content)| !content.is_empty())
-        {
-            write(&self.credential(role, name), content)?;
+        for (name, content) in contents {
+            if !content.is_empty() {
+                write(&self.credential(role, name), content)?;
+            }
         }
 
         let marker = self.credential(role, LOCAL_ADMIN_MARKER);

@@ -22,6 +22,7 @@ pub(super) fn store_address(given: Option<String>, stores: &[String]) -> Result<
         given.or_else(|| Some(SocketAddr::new(source_address(stores)?, STORE_PORT).to_string()));
     let address = address
         .ok_or_else(|| unusable(format!("cannot resolve or reach {}", stores.join(", "))))?;
+
     if is_loopback(&address) && !stores.iter().all(|store| is_loopback(store)) {
         return Err(unusable(format!(
             "the other store nodes cannot reach {address}"
@@ -34,6 +35,7 @@ pub(super) fn store_address(given: Option<String>, stores: &[String]) -> Result<
     let listen = listen_address(&address);
     TcpListener::bind(listen)
         .map_err(|error| unusable(format!("cannot listen on {listen}: {error}")))?;
+
     Ok(address)
 }
 
@@ -61,31 +63,29 @@ fn source_address(stores: &[String]) -> Option<IpAddr> {
 /// Returns a new frontend's client interfaces, each with the value of its `link` key.
 pub(super) fn attached_interfaces(command: &JoinCommand, links: &[Link]) -> Vec<(String, String)> {
     let local = local_addresses();
-    let on_link = local.iter().filter_map(|(interface, address, _)| {
+    let mut on_link = BTreeMap::<String, String>::new();
+    for (interface, address, _) in &local {
         let contains = |prefix: &Prefix| prefix.contains(Prefix::address(address.to_bits()));
-        Some((
-            interface.clone(),
-            links
-                .iter()
-                .find(|link| link.prefixes.iter().any(contains))?
-                .name
-                .clone(),
-        ))
-    });
-    let on_link: BTreeMap<String, String> = on_link.collect();
+        if let Some(link) = links.iter().find(|link| link.prefixes.iter().any(contains)) {
+            on_link.insert(interface.clone(), link.name.clone());
+        }
+    }
     if command.interface.is_empty() && command.relay_interface.is_none() {
         return on_link.into_iter().collect();
     }
-    let given = command.interface.iter().map(|interface| {
+
+    let mut given = BTreeMap::new();
+    for interface in &command.interface {
         let name = interface.as_str();
         let link = match links {
-            // `*` needs an address on the link, which the interface given to `leasehold init` does not.
+            // `*` only works on an interface that has an address on the link. Like `leasehold init`, accept one
+            // without an address, by naming the only link.
             [only] if !interface.is_pattern() && local.iter().all(|(other, ..)| other != name) => {
                 only.name.as_str()
             }
             _ => on_link.get(name).map_or("*", String::as_str),
         };
-        (name.to_owned(), link.to_owned())
-    });
-    given.collect::<BTreeMap<_, _>>().into_iter().collect()
+        given.insert(name.to_owned(), link.to_owned());
+    }
+    given.into_iter().collect()
 }

@@ -50,6 +50,7 @@ fn run_with(command: &JoinCommand, token: &Token) -> Result<(), Failure> {
         None => Contexts::for_user()?.profile_dir(&token.ca_hash),
     };
     let to = Destination::open(dir, token)?;
+
     let file = to.file(role);
     let is_new = !file.exists();
     let is_repeated = to.is_complete();
@@ -68,6 +69,7 @@ fn run_with(command: &JoinCommand, token: &Token) -> Result<(), Failure> {
         }
     };
     to.remove_staging();
+
     let identity = to
         .material(role)
         .map_err(Failure::other)?
@@ -104,7 +106,8 @@ fn run_with(command: &JoinCommand, token: &Token) -> Result<(), Failure> {
 
 /// Uses the token and writes the files.
 fn join(command: &JoinCommand, to: &Destination<'_>) -> Result<(), Failure> {
-    let (role, file) = (to.token.role, to.file(to.token.role));
+    let role = to.token.role;
+    let file = to.file(role);
     let address = match role {
         Role::Store if file.exists() => {
             StoreFile::load(&file)
@@ -115,6 +118,7 @@ fn join(command: &JoinCommand, to: &Destination<'_>) -> Result<(), Failure> {
         Role::Store => machine::store_address(command.address.clone(), &to.token.store)?,
         _ => String::new(),
     };
+
     let joined = redeem(command, to, &address)?;
     let v1::ClusterFiles {
         members: mut stores,
@@ -128,6 +132,7 @@ fn join(command: &JoinCommand, to: &Destination<'_>) -> Result<(), Failure> {
             address: address.clone(),
         });
     }
+
     let is_packaged = to.dir == Path::new(PACKAGE_DIR);
     // Nodes in other directories often share a machine, where their metrics ports would clash.
     let metrics = command
@@ -142,6 +147,7 @@ fn join(command: &JoinCommand, to: &Destination<'_>) -> Result<(), Failure> {
         has_crl: !crl.is_empty(),
         bootstrap_until: None,
     };
+
     if !joined.viewer_certificate.is_empty() {
         to.install(Role::Viewer, &joined, &texts.profile(Role::Viewer))?;
     }
@@ -198,8 +204,10 @@ fn redeem(
         },
         ..Default::default()
     };
+
     let exchange = progress::with_spinner("waiting for the store", tls::join(to.token, request));
     runtime()?.block_on(exchange).map_err(|status| {
+        // The token may have been used, so keep the keys for another attempt.
         if status.code() == tonic::Code::Unavailable {
             return Failure::new(ExitKind::Unreachable, status.message());
         }
@@ -222,9 +230,11 @@ fn frontend_file(
         Failure::new(ExitKind::Unreachable, format!("{}: {error}\n{remedy}", profile.display()))
     })?;
     let network = network.and_then(|network| Network::from_wire(&network).ok());
+
     let attached =
         machine::attached_interfaces(command, network.as_ref().map_or(&[][..], |n| &n.links[..]));
     let relayed = command.relay_interface.as_ref().map(InterfaceName::as_str);
+
     let mut served: Vec<String> = attached
         .iter()
         .map(|(interface, _)| format!("clients on {interface}"))
@@ -238,6 +248,7 @@ fn frontend_file(
         "{name} will serve {}. To change this, edit [[interface]] in its node file.",
         served.join(", ")
     ));
+
     if network.is_some_and(|network| {
         network
             .listed_frontends()
@@ -257,7 +268,8 @@ fn next_step(
     to: &Destination<'_>,
     identity: &Identity,
 ) -> Result<String, Failure> {
-    let (role, file) = (identity.role(), to.file(identity.role()));
+    let role = identity.role();
+    let file = to.file(role);
     let quoted = shell_quote(&file.display().to_string());
     Ok(if role.is_node() && to.dir == Path::new(PACKAGE_DIR) {
         format!("systemctl enable --now leasehold-{role}")
@@ -274,16 +286,19 @@ fn next_step(
 }
 
 fn start(to: &Destination<'_>, identity: &Identity) -> Result<(), Failure> {
-    let (unit, name) = (format!("leasehold-{}", identity.role()), identity.name());
+    let unit = format!("leasehold-{}", identity.role());
+    let name = identity.name();
     let failed = |what: &str| {
         Failure::other(format!(
             "{name} {what}; check `journalctl -u {unit}` and `leasehold doctor`"
         ))
     };
+
     if !services::enable(&[unit.as_str()]) {
         return Err(failed("failed to start"));
     }
     let access = open_profile(&to.file(Role::Viewer))?;
+
     if identity.role() == Role::Frontend {
         let is_up = wait_for(async || {
             let request = v1::ListFrontendsRequest {
@@ -301,6 +316,7 @@ fn start(to: &Destination<'_>, identity: &Identity) -> Result<(), Failure> {
         is_up.ok_or_else(|| failed("is running, but has not connected to the store yet"))?;
         return output::print(format!("{name} is up."));
     }
+
     let voters = wait_for(async || {
         let request = v1::ListStoreNodesRequest { stale: false };
         let all = access
@@ -320,6 +336,7 @@ fn start(to: &Destination<'_>, identity: &Identity) -> Result<(), Failure> {
     let voters = voters.ok_or_else(|| {
         failed("is not a voter yet: it is still catching up, or the leader cannot reach it")
     })?;
+
     let advice = if voters.is_multiple_of(2) {
         " Add another, because an even number adds no fault tolerance."
     } else {

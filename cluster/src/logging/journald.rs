@@ -55,7 +55,10 @@ impl<S: Subscriber + for<'a> LookupSpan<'a>, N: for<'a> FormatFields<'a> + 'stat
             Level::INFO => 6,
             _ => 7,
         };
-        let (mut fields, mut message, mut details) = (String::new(), String::new(), String::new());
+
+        let mut fields = String::new();
+        let mut message = String::new();
+        let mut details = String::new();
         event.record(&mut |field: &Field, value: &dyn fmt::Debug| {
             // A newline would start another field.
             let text = format!("{value:?}").replace(char::is_control, " ");
@@ -75,6 +78,7 @@ impl<S: Subscriber + for<'a> LookupSpan<'a>, N: for<'a> FormatFields<'a> + 'stat
                 let _ = write!(details, " {field}={text}");
             }
         });
+
         write!(
             out,
             "PRIORITY={priority}\nSYSLOG_IDENTIFIER=leasehold\n{fields}MESSAGE={message}{details}\n"

@@ -43,6 +43,7 @@ impl Limits {
             .get(&name)
             .map_or(now, |until| now.max(*until))
             + REFILL_INTERVAL;
+
         let is_admitted = refilled_at <= now + REFILL_INTERVAL * BURST;
         if is_admitted {
             self.refilled_at.insert(name, refilled_at);
@@ -75,6 +76,7 @@ impl<S: Subscriber> Layer<S> for RateLimitLayer {
         if *event.metadata().level() > Level::INFO {
             return true;
         }
+
         let mut name = EventName(None);
         event.record(&mut name);
         limits().admit(
@@ -100,9 +102,12 @@ pub(crate) fn report_suppressed() {
     {
         return;
     }
+
     limits.reported_at = Some(Instant::now());
     let suppressed = std::mem::take(&mut limits.suppressed);
+    // The warning below passes through the rate limit, which takes this lock too.
     drop(limits);
+
     let counts: Vec<String> = suppressed
         .iter()
         .map(|(name, count)| format!("{count} of {name}"))

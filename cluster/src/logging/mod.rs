@@ -30,41 +30,10 @@ static WRITER: Mutex<Option<(WorkerGuard, ErrorCounter)>> = Mutex::new(None);
 /// Starts logging. Libraries are limited to `warn`, and openraft to `error`: it warns on every failed heartbeat and
 /// identifies nodes by number, and the store logs those failures itself.
 pub(crate) fn init(config: LogConfig) {
-    let level = config.level.as_str();
-    let default = format!(
-        "warn,openraft=error,openraft::raft=off,leasehold={level},leasehold_store={level},leasehold_frontend={level},leasehold_proto={level}"
-    );
-    let spec = std::env::var_os(OVERRIDE).map(|spec| spec.to_string_lossy().into_owned());
-    let filter = match spec
-        .as_deref()
-        .map(str::trim)
-        .filter(|spec| !spec.is_empty())
-        .map(parse_filter)
-    {
-        None => EnvFilter::new(default),
-        Some(Ok(filter)) => filter,
-        Some(Err(invalid)) => {
-            output::eprint(format_args!(
-                "warning: {invalid}. Using the configured level `{level}`"
-            ));
-            EnvFilter::new(default)
-        }
-    };
-    let journal = match (config.format == LogFormat::Journald)
-        .then(Journal::open)
-        .transpose()
-    {
-        Ok(journal) => journal,
-        // Without systemd, as in a container, standard output is the system log.
-        Err(_) if !sd_notify::booted().unwrap_or(true) => None,
-        Err(error) => {
-            output::eprint(format_args!(
-                "warning: cannot connect to journald, logging to standard output instead: {error}"
-            ));
-            None
-        }
-    };
+    let filter = filter(config.level.as_str());
+    let journal = open_journal(config.format);
     let has_journal = journal.is_some();
+
     let (writer, guard) = match journal {
         Some(journal) => tracing_appender::non_blocking(journal),
         None => tracing_appender::non_blocking(std::io::stdout()),
@@ -73,6 +42,7 @@ pub(crate) fn init(config: LogConfig) {
         .lock()
         .unwrap_or_else(PoisonError::into_inner)
         .replace((guard, writer.error_counter()));
+
     let lines = tracing_subscriber::fmt::layer()
         .with_target(false)
         .with_ansi(false)
@@ -84,12 +54,54 @@ pub(crate) fn init(config: LogConfig) {
         LogFormat::Json => lines.json().boxed(),
         LogFormat::Text | LogFormat::Journald => lines.boxed(),
     };
+
     // Fails only if a logger is already installed, which then stays.
     let _ = tracing_subscriber::registry()
         .with(lines)
         .with(limit::RateLimitLayer)
         .with(filter)
         .try_init();
+}
+
+/// The filter in `LEASEHOLD_LOG` if that is set and valid, or else the one for the configured level.
+fn filter(level: &str) -> EnvFilter {
+    let default = format!(
+        "warn,openraft=error,openraft::raft=off,leasehold={level},leasehold_store={level},leasehold_frontend={level},leasehold_proto={level}"
+    );
+    let spec = std::env::var_os(OVERRIDE).unwrap_or_default();
+    let spec = spec.to_string_lossy();
+    if spec.trim().is_empty() {
+        return EnvFilter::new(default);
+    }
+
+    match parse_filter(spec.trim()) {
+        Ok(filter) => filter,
+        Err(invalid) => {
+            output::eprint(format_args!(
+                "warning: {invalid}. Using the configured level `{level}`"
+            ));
+            EnvFilter::new(default)
+        }
+    }
+}
+
+/// Returns `None` if the log should go to standard output.
+fn open_journal(format: LogFormat) -> Option<Journal> {
+    if format != LogFormat::Journald {
+        return None;
+    }
+
+    match Journal::open() {
+        Ok(journal) => Some(journal),
+        // Without systemd, as in a container, standard output is the system log.
+        Err(_) if !sd_notify::booted().unwrap_or(true) => None,
+        Err(error) => {
+            output::eprint(format_args!(
+                "warning: cannot connect to journald, logging to standard output instead: {error}"
+            ));
+            None
+        }
+    }
 }
 
 /// The number of lines dropped by the rate limit or a full queue.
@@ -104,11 +116,27 @@ pub(crate) fn lost_lines() -> u64 {
 
 /// Parses `LEASEHOLD_LOG`. Rejects misspelt levels, which `EnvFilter` would treat as module names.
 fn parse_filter(spec: &str) -> Result<EnvFilter, String> {
-    let is_level = |word: &str| {
-        LEVELS.iter().any(|level| level.eq_ignore_ascii_case(word))
-            || matches!(word.as_bytes(), [b'0'..=b'5'])
-    };
-    let is_valid = |part: &&str| match part.rsplit_once('=') {
+    // Span filters in brackets may contain commas, so skip the check for them.
+    if !spec.contains('[')
+        && let Some(part) = spec
+            .split(',')
+            .map(str::trim)
+            .find(|part| !is_directive(part))
+    {
+        return Err(unknown_level(spec, part));
+    }
+
+    EnvFilter::try_new(spec).map_err(|error| format!("{OVERRIDE}={spec}: invalid filter: {error}"))
+}
+
+fn is_level(word: &str) -> bool {
+    LEVELS.iter().any(|level| level.eq_ignore_ascii_case(word))
+        || matches!(word.as_bytes(), [b'0'..=b'5'])
+}
+
+/// Whether a part of a filter is empty, a level, a module or `MODULE=LEVEL`.
+fn is_directive(part: &str) -> bool {
+    match part.rsplit_once('=') {
         Some((_, level)) => is_level(level.trim()),
         None => {
             part.is_empty()
@@ -116,25 +144,19 @@ fn parse_filter(spec: &str) -> Result<EnvFilter, String> {
                 || part.contains("::")
                 || part.starts_with("leasehold")
         }
-    };
-    let invalid = |part: &str| {
-        let word = part.rsplit_once('=').map_or(part, |(_, level)| level);
-        let suggestion = nearest(word, LEVELS).map_or_else(String::new, |suggestion| {
-            format!(" (did you mean `{suggestion}`?)")
-        });
-        format!(
-            "{OVERRIDE}={spec}: unknown level `{word}`{suggestion}; expected one of {}, or a per-module level \
-             such as leasehold_store=debug",
-            LEVELS.join(", ")
-        )
-    };
-    // Span filters in brackets may contain commas, so skip the check for them.
-    if !spec.contains('[')
-        && let Some(part) = spec.split(',').map(str::trim).find(|part| !is_valid(part))
-    {
-        return Err(invalid(part));
     }
-    EnvFilter::try_new(spec).map_err(|error| format!("{OVERRIDE}={spec}: invalid filter: {error}"))
+}
+
+fn unknown_level(spec: &str, part: &str) -> String {
+    let word = part.rsplit_once('=').map_or(part, |(_, level)| level);
+    let suggestion = nearest(word, LEVELS).map_or_else(String::new, |suggestion| {
+        format!(" (did you mean `{suggestion}`?)")
+    });
+    format!(
+        "{OVERRIDE}={spec}: unknown level `{word}`{suggestion}; expected one of {}, or a per-module level \
+         such as leasehold_store=debug",
+        LEVELS.join(", ")
+    )
 }
 
 /// Flushes the log, waiting at most a second.

@@ -51,11 +51,11 @@ impl Monitored for MonitoredFrontend {
 
     fn readiness(&self) -> Result<(), String> {
         let metrics = self.fresh_metrics()?;
-        match metrics.budget.serves_without_pools
-            || metrics.budget.pools.iter().any(|pool| pool.new_leases > 0)
-        {
-            true => Ok(()),
-            false => Err(metrics.budget.why_no_new_clients()),
+        let budget = &metrics.budget;
+        if budget.serves_without_pools || budget.pools.iter().any(|pool| pool.new_leases > 0) {
+            Ok(())
+        } else {
+            Err(budget.why_no_new_clients())
         }
     }
 
@@ -63,6 +63,7 @@ impl Monitored for MonitoredFrontend {
         let Some(metrics) = self.metrics.borrow().clone() else {
             return;
         };
+
         write_common(
             out,
             metrics.network_version,
@@ -71,6 +72,7 @@ impl Monitored for MonitoredFrontend {
         messages(out, &metrics);
         datagrams(out, &metrics);
         session(out, &metrics);
+
         let queries = QueryOutcome::LABELS.map(|(outcome, name)| {
             (
                 [name],
@@ -85,6 +87,7 @@ impl Monitored for MonitoredFrontend {
             ["fate"],
             queries,
         );
+
         pools(out, &metrics.budget.pools);
     }
 }
@@ -100,6 +103,7 @@ fn messages(out: &mut MetricSet, metrics: &FrontendMetrics) {
         ["type"],
         received,
     );
+
     let sent = [
         (["advertise"], counters.advertises),
         (["reply"], counters.replies),
@@ -111,6 +115,7 @@ fn messages(out: &mut MetricSet, metrics: &FrontendMetrics) {
         ["type"],
         sent,
     );
+
     let answered = Cause::ALL
         .iter()
         .map(|cause| ([cause.name()], counters.answered_because(*cause)));
@@ -120,6 +125,7 @@ fn messages(out: &mut MetricSet, metrics: &FrontendMetrics) {
         ["cause"],
         answered,
     );
+
     let discarded = Discard::ALL
         .iter()
         .map(|reason| ([reason.name()], counters.discarded(*reason)));
@@ -129,6 +135,7 @@ fn messages(out: &mut MetricSet, metrics: &FrontendMetrics) {
         ["reason"],
         discarded,
     );
+
     out.counter(
         "frontend_parked",
         "Messages held, usually to let the partner answer first",
@@ -139,6 +146,7 @@ fn messages(out: &mut MetricSet, metrics: &FrontendMetrics) {
         "Computed options omitted because their expression had an invalid result",
         counters.options_invalid,
     );
+
     let held = [
         (["committed"], counters.commit_waits_completed),
         (["waited_out"], counters.commit_waits_timed_out),
@@ -150,6 +158,7 @@ fn messages(out: &mut MetricSet, metrics: &FrontendMetrics) {
         ["outcome"],
         held,
     );
+
     out.histogram(
         "frontend_answer_seconds",
         "Time from receiving a message to sending the response",
@@ -171,6 +180,7 @@ fn datagrams(out: &mut MetricSet, metrics: &FrontendMetrics) {
         ["reason"],
         dropped,
     );
+
     let unsent = [
         (["refused_by_kernel"], counts.replies_failed),
         (["send_buffer_full"], counts.replies_blocked),
@@ -186,7 +196,9 @@ fn datagrams(out: &mut MetricSet, metrics: &FrontendMetrics) {
 }
 
 fn session(out: &mut MetricSet, metrics: &FrontendMetrics) {
-    let (leases, budget) = (&metrics.engine.leases, &metrics.budget);
+    let leases = &metrics.engine.leases;
+    let budget = &metrics.budget;
+
     out.gauge(
         "frontend_store_in_reach",
         "1 if the store is reachable",
@@ -204,6 +216,7 @@ fn session(out: &mut MetricSet, metrics: &FrontendMetrics) {
     );
     let help = "Links at 75% or more of leases_per_link";
     out.gauge("frontend_crowded_links", help, budget.crowded.len());
+
     out.gauge(
         "frontend_dirty_leases",
         "Updates that the store has not acknowledged",
@@ -217,6 +230,7 @@ fn session(out: &mut MetricSet, metrics: &FrontendMetrics) {
         help,
         &leases.acknowledgements,
     );
+
     let count = |reason| {
         leases
             .refused
@@ -231,6 +245,7 @@ fn session(out: &mut MetricSet, metrics: &FrontendMetrics) {
         ["reason"],
         refused,
     );
+
     out.counter(
         "frontend_takeovers",
         "Takeovers after a partner stopped serving",
@@ -267,6 +282,7 @@ fn pools(out: &mut MetricSet, pools: &[PoolBudget]) {
         ["pool"],
         by_pool().map(|(name, pool)| (name, pool.new_leases)),
     );
+
     let help = "Time for which this frontend can keep serving without the store; +Inf if unlimited";
     out.gauges(
         "frontend_autonomy_left_seconds",
@@ -274,6 +290,7 @@ fn pools(out: &mut MetricSet, pools: &[PoolBudget]) {
         ["pool"],
         by_pool().map(|(name, pool)| (name, pool.autonomy_left)),
     );
+
     let help = "Configured autonomy of the pool; +Inf if unlimited";
     out.gauges(
         "frontend_autonomy_seconds",

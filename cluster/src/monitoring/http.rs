@@ -60,16 +60,20 @@ pub(super) async fn serve(listener: TcpListener, process: Arc<dyn Monitored>) {
             return tracing::error!(event = "metrics_not_served", %error, "cannot serve metrics");
         }
     };
+
     let handler = Arc::new(Handler {
         process,
         cache: Mutex::default(),
     });
-    let (mut connections, mut by_age) = (JoinSet::new(), VecDeque::<AbortHandle>::new());
+    let mut connections = JoinSet::new();
+    let mut by_age = VecDeque::<AbortHandle>::new();
+
     loop {
         let Ok((stream, _)) = listener.accept().await else {
             tokio::time::sleep(ACCEPT_BACKOFF).await;
             continue;
         };
+
         while connections.try_join_next().is_some() {}
         by_age.retain(|connection| !connection.is_finished());
         if by_age.len() == CONNECTIONS_MAX
@@ -77,6 +81,7 @@ pub(super) async fn serve(listener: TcpListener, process: Arc<dyn Monitored>) {
         {
             oldest.abort();
         }
+
         let handler = Arc::clone(&handler);
         let service = hyper::service::service_fn(move |request| {
             std::future::ready(Ok::<_, Infallible>(handler.handle(&request)))
@@ -88,6 +93,7 @@ pub(super) async fn serve(listener: TcpListener, process: Arc<dyn Monitored>) {
             .max_buf_size(REQUEST_LEN_MAX)
             .serve_connection(TokioIo::new(stream), service);
         by_age.push_back(connections.spawn(tokio::time::timeout(CONNECTION_TIMEOUT, connection)));
+
         // Let the connection run before a newer one can evict it.
         tokio::task::yield_now().await;
     }
@@ -118,6 +124,7 @@ impl Handler {
                 "not found: try /metrics, /livez or /readyz\n".into(),
             ),
         };
+
         let mut response = Response::new(Full::new(body));
         *response.status_mut() = status;
         response

@@ -125,29 +125,31 @@ fn encode_rows<V>(
     rows: &[(Labels, V)],
     encode: impl Fn(&mut MetricEncoder<'_>, &V) -> fmt::Result,
 ) -> fmt::Result {
-    rows.iter()
-        .try_for_each(|(labels, value)| match labels[..] {
-            [] => encode(family, value),
-            _ => encode(&mut family.encode_family(labels)?, value),
-        })
+    for (labels, value) in rows {
+        if labels.is_empty() {
+            encode(family, value)?;
+        } else {
+            encode(&mut family.encode_family(labels)?, value)?;
+        }
+    }
+    Ok(())
 }
 
 impl Collector for MetricSet {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
-        self.0
-            .iter()
-            .try_for_each(|(name, help, samples)| match samples {
+        for (name, help, samples) in &self.0 {
+            match samples {
                 Samples::Counters(rows) => {
                     let mut family =
                         encoder.encode_descriptor(name, help, None, MetricType::Counter)?;
                     encode_rows(&mut family, rows, |row, count| {
                         row.encode_counter::<NoLabelSet, _, u64>(count, None)
-                    })
+                    })?;
                 }
                 Samples::Gauges(rows) => {
                     let mut family =
                         encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;
-                    encode_rows(&mut family, rows, |row, value| row.encode_gauge(value))
+                    encode_rows(&mut family, rows, |row, value| row.encode_gauge(value))?;
                 }
                 Samples::Histogram(Histogram { counts, sum }) => {
                     let bounds = BUCKETS_US
@@ -162,9 +164,11 @@ impl Collector for MetricSet {
                         counts.iter().sum(),
                         &buckets,
                         None,
-                    )
+                    )?;
                 }
-            })
+            }
+        }
+        Ok(())
     }
 }
 

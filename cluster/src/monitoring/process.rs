@@ -34,6 +34,7 @@ pub(super) fn collect(process: &dyn Monitored) -> MetricSet {
         "1 if /readyz reports ready",
         process.readiness().is_ok(),
     );
+
     let now = SystemTime::now()
         .duration_since(UNIX_EPOCH)
         .unwrap_or_default();
@@ -62,6 +63,7 @@ pub(super) fn write_common(
         "Version of the active network configuration; 0 if there is none",
         network_version,
     );
+
     let until = certificate.map(|own| ([""; 0], u64::try_from(own.until_unix_secs).unwrap_or(0)));
     out.gauges(
         "certificate_expiry_timestamp_seconds",

@@ -68,6 +68,7 @@ impl Monitored for StoreHandle {
             "Time for which the state machine was locked. Commits and frontends' heartbeats wait meanwhile",
             &metrics.lock_holds,
         );
+
         let empty = ClusterMetrics::default();
         cluster(out, metrics.cluster.as_ref().unwrap_or(&empty));
         let warnings = optional(
@@ -82,6 +83,7 @@ impl Monitored for StoreHandle {
             [],
             warnings,
         );
+
         let lost = optional(
             metrics
                 .cluster
@@ -94,28 +96,22 @@ impl Monitored for StoreHandle {
             [],
             lost,
         );
+
         health(out, metrics.cluster);
     }
 }
 
 fn health(out: &mut MetricSet, cluster: Option<ClusterMetrics>) {
-    let findings = cluster.map(
-        |ClusterMetrics {
-             status,
-             nodes,
-             sessions,
-             pool_infos,
-             ..
-         }| {
-            assess(&Snapshot {
-                status,
-                nodes,
-                frontends: sessions,
-                pools: pool_infos,
-                ..Snapshot::default()
-            })
-        },
-    );
+    let findings = cluster.map(|cluster| {
+        assess(&Snapshot {
+            status: cluster.status,
+            nodes: cluster.nodes,
+            frontends: cluster.sessions,
+            pools: cluster.pool_infos,
+            ..Snapshot::default()
+        })
+    });
+
     let rows = Code::ALL.iter().filter_map(|code| {
         let found = findings.as_ref()?.iter().find(|found| found.code == *code);
         let severity = if code.severity() == Severity::Action {
@@ -128,6 +124,7 @@ fn health(out: &mut MetricSet, cluster: Option<ClusterMetrics>) {
             found.map_or(0, |found| found.details.len()),
         ))
     });
+
     out.gauges(
         "health_findings",
         "Problems of each kind in `leasehold status --check`",
@@ -157,6 +154,7 @@ fn raft(out: &mut MetricSet, raft: &NodeMetrics, is_leader: bool) {
         "Index of the last entry applied by this node",
         raft.applied.unwrap_or(0),
     );
+
     let voters = raft.members.iter().filter(|member| member.voter);
     let margin = quorum_margin(raft).unwrap_or(0);
     out.gauge(
@@ -170,6 +168,7 @@ fn raft(out: &mut MetricSet, raft: &NodeMetrics, is_leader: bool) {
         [],
         optional(is_leader.then_some(margin)),
     );
+
     let lags = voters
         .filter(|member| is_leader && member.matched.is_some())
         .filter_map(|member| Some((member.node.name.as_str(), member.lag_entries?)));
@@ -194,7 +193,9 @@ fn disk(out: &mut MetricSet, StoreMetrics { disk, health, .. }: &StoreMetrics) {
         "1 if a log write has stalled",
         disk.is_hung,
     );
-    let (space, history) = (health.space, health.history.as_ref());
+
+    let space = health.space;
+    let history = health.history.as_ref();
     out.gauges(
         "store_disk_size_bytes",
         "Size of the data directory's file system",
@@ -207,6 +208,7 @@ fn disk(out: &mut MetricSet, StoreMetrics { disk, health, .. }: &StoreMetrics) {
         [],
         optional(space.map(|s| s.free_bytes)),
     );
+
     out.counters(
         "store_history_changes",
         "Changes written to the lease history; absent without [history]",
@@ -245,6 +247,7 @@ fn backups(out: &mut MetricSet, backup: Option<&BackupHealth>) {
 
 fn machine(out: &mut MetricSet, counters: &Counters) {
     out.counter("store_updates", "Lease updates applied", counters.updates);
+
     let refused = UpdateRefusal::LABELS
         .map(|(reason, name)| ([name], counters.refused.get(&reason).copied().unwrap_or(0)));
     out.counters(
@@ -264,6 +267,7 @@ fn machine(out: &mut MetricSet, counters: &Counters) {
         "Unknown leases adopted",
         counters.adopted,
     );
+
     let conflicts = [
         (["two_clients"], counters.conflicts_two_clients),
         (["two_addresses"], counters.conflicts_two_addresses),
@@ -349,26 +353,17 @@ fn lookups(out: &mut MetricSet, lookups: &[LookupInfo]) {
         ["lookup"],
         rows(|info| info.removals_held),
     );
-    let requests = lookups.iter().flat_map(
-        |LookupInfo {
-             name,
-             accepted,
-             refused,
-             unknown,
-             invalid,
-             failed,
-             ..
-         }| {
-            [
-                ("accepted", accepted),
-                ("refused", refused),
-                ("unknown", unknown),
-                ("invalid", invalid),
-                ("failed", failed),
-            ]
-            .map(|(outcome, count)| ([name.as_str(), outcome], *count))
-        },
-    );
+
+    let requests = lookups.iter().flat_map(|info| {
+        [
+            ("accepted", info.accepted),
+            ("refused", info.refused),
+            ("unknown", info.unknown),
+            ("invalid", info.invalid),
+            ("failed", info.failed),
+        ]
+        .map(|(outcome, count)| ([info.name.as_str(), outcome], count))
+    });
     out.counters(
         "lookup_requests",
         "Requests that this node sent as the leader",
@@ -396,6 +391,7 @@ fn cluster(out: &mut MetricSet, cluster: &ClusterMetrics) {
         ["pool"],
         pools().map(|(name, pool)| (name, pool.slots)),
     );
+
     let open = cluster
         .free_slots
         .iter()
@@ -406,6 +402,7 @@ fn cluster(out: &mut MetricSet, cluster: &ClusterMetrics) {
         ["pool"],
         open,
     );
+
     let closed = pools().map(|(name, pool)| (name, pool.closed));
     out.gauges(
         "pool_closed_slots",
@@ -413,6 +410,7 @@ fn cluster(out: &mut MetricSet, cluster: &ClusterMetrics) {
         ["pool"],
         closed,
     );
+
     let leases = pools().flat_map(|([name], pool)| {
         let states = pool
             .leases
@@ -426,6 +424,7 @@ fn cluster(out: &mut MetricSet, cluster: &ClusterMetrics) {
         ["pool", "state"],
         leases,
     );
+
     let states = cluster
         .status
         .relationships
@@ -444,6 +443,7 @@ fn cluster(out: &mut MetricSet, cluster: &ClusterMetrics) {
         ["relationship", "state"],
         states,
     );
+
     let NameCounts {
         done,
         waiting,
@@ -462,8 +462,10 @@ fn cluster(out: &mut MetricSet, cluster: &ClusterMetrics) {
         ["state"],
         names,
     );
+
     hooks(out, &cluster.status.hooks);
     lookups(out, &cluster.status.lookups);
+
     let live = cluster
         .frontends
         .iter()
@@ -474,6 +476,7 @@ fn cluster(out: &mut MetricSet, cluster: &ClusterMetrics) {
         ["frontend"],
         live,
     );
+
     let drained = cluster
         .frontends
         .iter()

@@ -35,9 +35,11 @@ impl Notifier {
         let Some(last_status) = &mut self.status else {
             return;
         };
+
         if process.liveness().is_ok() {
             notify(&[NotifyState::Watchdog]);
         }
+
         let status = process
             .readiness()
             .err()

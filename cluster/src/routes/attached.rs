@@ -26,7 +26,8 @@ pub(super) struct Candidates {
 
 impl Candidates {
     pub(super) fn read(arguments: &[Attachment]) -> Self {
-        let (mut addresses, mut names) = (Vec::new(), BTreeMap::<&String, BTreeSet<String>>::new());
+        let mut addresses = Vec::new();
+        let mut names = BTreeMap::<&String, BTreeSet<String>>::new();
         for (link, name) in arguments.iter().filter(|argument| has_wildcard(argument)) {
             for found in nix::ifaddrs::getifaddrs().into_iter().flatten() {
                 let Some(prefix) = prefix_of(&found) else {
@@ -41,6 +42,7 @@ impl Candidates {
                 names.entry(link).or_default().insert(found.interface_name);
             }
         }
+
         names.retain(|_, names| names.len() == 1);
         let only = names
             .into_iter()
@@ -74,7 +76,7 @@ impl Candidates {
 }
 
 fn prefix_of(found: &InterfaceAddress) -> Option<Prefix> {
-    let [address, mask] =
-        [found.address?, found.netmask?].map(|ip| Some(ip.as_sockaddr_in6()?.ip().to_bits()));
-    Prefix::containing(address?, mask?.count_ones()).ok()
+    let address = found.address?.as_sockaddr_in6()?.ip();
+    let mask = found.netmask?.as_sockaddr_in6()?.ip();
+    Prefix::containing(address.to_bits(), mask.to_bits().count_ones()).ok()
 }

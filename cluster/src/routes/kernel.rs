@@ -63,10 +63,13 @@ async fn list(selector: &str) -> Result<BTreeMap<Prefix, KernelRoute>, String> {
         .chain(selector.split(' '))
         .collect();
     let mut listed = match ip(&arguments, String::new()).await {
+        // `ip` reports this only in its message. `LC_ALL=C` keeps that in English.
         Err(reason) if reason.contains("table does not exist") => Vec::new(),
         listed => serde_json::from_slice::<Vec<KernelRoute>>(&listed?)
             .map_err(|error| format!("cannot parse the output of `ip -json`: {error}"))?,
     };
+
+    // The route with the lowest metric comes last, and so replaces the others in the map.
     listed.sort_by_key(|route| std::cmp::Reverse(route.metric));
     Ok(listed
         .into_iter()
@@ -87,6 +90,7 @@ async fn ip(arguments: &[&str], input: String) -> Result<Vec<u8>, String> {
         .kill_on_drop(true)
         .spawn()
         .map_err(|error| format!("cannot run `ip`: {error}; install iproute2"))?;
+
     let stdin = child.stdin.take();
     let write = async move {
         if let Some(mut stdin) = stdin {
@@ -96,6 +100,7 @@ async fn ip(arguments: &[&str], input: String) -> Result<Vec<u8>, String> {
     };
     let ((), output) = tokio::join!(write, child.wait_with_output());
     let output = output.map_err(|error| format!("`ip`: {error}"))?;
+
     if output.status.success() {
         return Ok(output.stdout);
     }
@@ -104,6 +109,21 @@ async fn ip(arguments: &[&str], input: String) -> Result<Vec<u8>, String> {
         .take(2)
         .collect::<Vec<_>>()
         .join(" "))
+}
+
+/// Names the route in an error of `ip -batch`, which ends with `Command failed -:LINE`.
+fn describe_failure(reason: String, changes: &[Change]) -> String {
+    let line = reason
+        .rsplit_once("-:")
+        .and_then(|(_, line)| line.trim().parse::<usize>().ok());
+    let change = line.and_then(|line| changes.get(line.checked_sub(1)?));
+
+    if let Some((prefix, Some(hop))) = change
+        && let Some((cause, _)) = reason.split_once(" Command failed")
+    {
+        return format!("{prefix} via {}: {cause}", hop.via);
+    }
+    reason
 }
 
 impl Kernel {
@@ -126,10 +146,13 @@ impl Kernel {
     /// would send the traffic of an unreachable relay back upstream.
     async fn resolve_relays(&mut self, desired: &BTreeMap<Prefix, Hop>) -> Result<(), String> {
         let mut tables = vec![list(&format!("table {}", self.table)).await?];
+        // Ignore this command's own routes.
         tables[0].retain(|prefix, route| route.metric != METRIC || !desired.contains_key(prefix));
         if self.table != MAIN_TABLE {
             tables.push(list("table main").await?);
         }
+
+        // The longest matching prefix wins.
         let gateway = |relay: Ipv6Addr| {
             let covering = (1..=128)
                 .rev()
@@ -139,6 +162,7 @@ impl Kernel {
                 .find_map(|table| covering.clone().find_map(|prefix| table.get(&prefix)));
             Some((relay, route?.hop()?))
         };
+
         let relays: BTreeSet<_> = desired
             .values()
             .filter(|hop| hop.interface.is_none())
@@ -150,12 +174,10 @@ impl Kernel {
 
     /// Applies all changes, even if some fail. The error describes the first rejected route.
     pub(super) async fn apply(&self, changes: &[Change]) -> Result<(), String> {
-        let (
-            mut lines,
-            Self {
-                table, protocol, ..
-            },
-        ) = (String::new(), self);
+        let Self {
+            table, protocol, ..
+        } = self;
+        let mut lines = String::new();
         for (prefix, hop) in changes {
             let (verb, next_hop) = match hop.as_ref().map(|hop| self.on_link(hop)) {
                 Some(Hop {
@@ -171,26 +193,14 @@ impl Kernel {
                 "route {verb} {prefix} {next_hop}table {table} proto {protocol} metric {METRIC}"
             );
         }
+
         if changes.is_empty() {
             return Ok(());
         }
         ip(&["-force", "-batch", "-"], lines)
             .await
             .map(drop)
-            .map_err(|reason| {
-                let line = reason
-                    .rsplit_once("-:")
-                    .and_then(|(_, line)| line.trim().parse::<usize>().ok());
-                match (
-                    line.and_then(|line| changes.get(line.checked_sub(1)?)),
-                    reason.split_once(" Command failed"),
-                ) {
-                    (Some((prefix, Some(hop))), Some((reason, _))) => {
-                        format!("{prefix} via {}: {reason}", hop.via)
-                    }
-                    _ => reason,
-                }
-            })
+            .map_err(|reason| describe_failure(reason, changes))
     }
 
     /// Makes the kernel's routes match `desired`. The kernel drops routes when their interface goes down.
@@ -230,6 +240,7 @@ impl Kernel {
                     && (hop.interface.is_none() || hop.interface == route.dev)
             })
         };
+
         let missing = desired
             .iter()
             .filter(|(prefix, hop)| !is_installed(*prefix, self.on_link(hop)))

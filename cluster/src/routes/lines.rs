@@ -3,7 +3,7 @@
 use leasehold_common::exit::Failure;
 use leasehold_common::format::Output;
 use leasehold_proto::v1::Revision;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::table::{Change, Hop};
 
@@ -14,32 +14,37 @@ pub(super) fn lines(
     changes: &[Change],
     is_snapshot: bool,
 ) -> Result<String, Failure> {
+    let mut items = Vec::new();
+    if is_snapshot {
+        items.push((json!({ "event": "reset" }), "reset".to_owned()));
+    }
+    items.extend(changes.iter().map(item));
+
     let revision = format!("{}.{}", revision.incarnation, revision.index);
-    let change = |(prefix, hop): &Change| match hop {
-        Some(Hop { via, interface }) => {
-            let device = interface
-                .as_ref()
-                .map(|name| format!(" dev {name}"))
-                .unwrap_or_default();
-            let record = json!({ "event": "add", "prefix": prefix.to_string(), "via": via, "interface": interface });
-            (record, format!("add {prefix} via {via}{device}"))
-        }
-        None => (
-            json!({ "event": "remove", "prefix": prefix.to_string() }),
-            format!("remove {prefix}"),
-        ),
-    };
-    let reset = is_snapshot.then(|| (json!({ "event": "reset" }), "reset".to_owned()));
-    let end = (
+    items.push((
         json!({ "event": "revision", "revision": revision }),
         format!("revision {revision}"),
-    );
-    let all = reset
-        .into_iter()
-        .chain(changes.iter().map(change))
-        .chain([end]);
-    let lines: Result<Vec<_>, _> = all
-        .map(|(record, text)| output.render_item(&record, |_| text))
-        .collect();
-    Ok(lines?.join("\n"))
+    ));
+
+    let mut lines = Vec::new();
+    for (record, text) in items {
+        lines.push(output.render_item(&record, |_| text)?);
+    }
+    Ok(lines.join("\n"))
+}
+
+/// A change as JSON and as text.
+fn item((prefix, hop): &Change) -> (Value, String) {
+    let Some(Hop { via, interface }) = hop else {
+        let record = json!({ "event": "remove", "prefix": prefix.to_string() });
+        return (record, format!("remove {prefix}"));
+    };
+
+    let device = interface
+        .as_ref()
+        .map(|name| format!(" dev {name}"))
+        .unwrap_or_default();
+    let record =
+        json!({ "event": "add", "prefix": prefix.to_string(), "via": via, "interface": interface });
+    (record, format!("add {prefix} via {via}{device}"))
 }

@@ -119,6 +119,7 @@ pub(crate) fn run(command: &RoutesCommand) -> Result<(), Failure> {
     let access = command.store.access()?;
     keep_profile_renewed(&access);
     command.store.print_context();
+
     let exact = command
         .interface
         .iter()
@@ -135,6 +136,7 @@ pub(crate) fn run(command: &RoutesCommand) -> Result<(), Failure> {
     let kernel = command
         .kernel
         .then(|| Kernel::new(command.table, command.protocol));
+
     runtime()?.block_on(async {
         let feed = access
             .feed()
@@ -157,12 +159,43 @@ pub(crate) fn run(command: &RoutesCommand) -> Result<(), Failure> {
             table,
             kernel,
             reconcile_at: Instant::now(),
-            problems: [None, None],
+            has_snapshot: false,
+            store_problem: Problem::new("reconnected to the store"),
+            kernel_problem: Problem::new("kernel routes are up to date again"),
             unplaced_links: BTreeSet::new(),
         }
         .follow()
         .await
     })
+}
+
+/// An error that may last, and is reported once when it starts and once when it ends.
+struct Problem {
+    is_present: bool,
+    end_message: &'static str,
+}
+
+impl Problem {
+    fn new(end_message: &'static str) -> Self {
+        Self {
+            is_present: false,
+            end_message,
+        }
+    }
+
+    fn set(&mut self, reason: &str) {
+        if !self.is_present {
+            output::eprint(output::sanitize(&format!("warning: {reason}")));
+        }
+        self.is_present = true;
+    }
+
+    fn clear(&mut self) {
+        if self.is_present {
+            output::eprint(self.end_message);
+        }
+        self.is_present = false;
+    }
 }
 
 struct Follower<'c> {
@@ -172,8 +205,10 @@ struct Follower<'c> {
     table: RouteTable,
     kernel: Option<Kernel>,
     reconcile_at: Instant,
-    /// The current store error and kernel error, kept so that each is reported once.
-    problems: [Option<String>; 2],
+    /// Whether `table` has all routes. With `--after`, only the consumer knows the earlier ones.
+    has_snapshot: bool,
+    store_problem: Problem,
+    kernel_problem: Problem,
     /// The links for which a prefix without an interface has been reported.
     unplaced_links: BTreeSet<String>,
 }
@@ -201,22 +236,25 @@ impl<'c> Follower<'c> {
             .command
             .after
             .map(|after| self.feed.watch(&SELECTION, Some(From::After(after))));
-        // With `--after`, only the consumer knows the earlier routes.
-        let mut has_snapshot = false;
-        let (mut scanned_at, mut last_revision) = (Instant::now(), Revision::default());
+        let mut scanned_at = Instant::now();
+        let mut last_revision = Revision::default();
+
         loop {
             if scanned_at.elapsed() >= RECONCILE_INTERVAL {
                 scanned_at = Instant::now();
                 let candidates = Candidates::read(&self.command.interface);
                 if candidates != self.table.router.candidates {
-                    (self.table.router.candidates, watch) = (candidates, None);
+                    // Any route may have changed, so start again from a snapshot.
+                    self.table.router.candidates = candidates;
+                    watch = None;
                 }
+
                 let moved = self.table.router.subscribers.scan(system_device);
                 if !moved.is_empty() {
-                    self.apply(last_revision, &moved, false, has_snapshot)
-                        .await?;
+                    self.apply(last_revision, &moved, false).await?;
                 }
             }
+
             let is_snapshot = watch.is_none();
             let next = match &mut watch {
                 Some(watch) => watch
@@ -239,8 +277,9 @@ impl<'c> Follower<'c> {
                         |device| ipv6_uptime(device.index).ok(),
                     ));
                     self.report_unplaced(&leases);
-                    self.set_problem(0, None);
-                    has_snapshot |= is_snapshot;
+                    self.store_problem.clear();
+                    self.has_snapshot |= is_snapshot;
+
                     let unknown = if is_snapshot {
                         self.links_without_leases(&leases)
                     } else {
@@ -251,17 +290,18 @@ impl<'c> Follower<'c> {
                     if none_is_known {
                         self.check_links(unknown.clone()).await?;
                     }
-                    self.apply(revision, &leases, is_snapshot, has_snapshot)
-                        .await?;
+                    self.apply(revision, &leases, is_snapshot).await?;
                     if !none_is_known {
                         self.check_links(unknown).await?;
                     }
+
                     if self.command.once {
-                        return self.problems[1].take().map_or(Ok(()), |_| {
-                            Err(Failure::other(
+                        if self.kernel_problem.is_present {
+                            return Err(Failure::other(
                                 "failed to install some routes in the kernel",
-                            ))
-                        });
+                            ));
+                        }
+                        return Ok(());
                     }
                     watch.get_or_insert_with(|| {
                         self.feed.watch(&SELECTION, Some(From::After(revision)))
@@ -272,11 +312,12 @@ impl<'c> Follower<'c> {
                     return Err(Failure::new(ExitKind::Unreachable, error));
                 }
                 Err(error) => {
-                    self.set_problem(0, Some(error.to_string()));
+                    self.store_problem.set(&error.to_string());
                     tokio::time::sleep(RETRY_DELAY).await;
                 }
             }
-            if has_snapshot && self.reconcile_at <= Instant::now() {
+
+            if self.has_snapshot && self.reconcile_at <= Instant::now() {
                 self.reconcile().await;
             }
         }
@@ -288,6 +329,7 @@ impl<'c> Follower<'c> {
         if unknown.is_empty() {
             return Ok(());
         }
+
         let request = ShowNetworkRequest {
             stale: true,
             ..Default::default()
@@ -298,12 +340,14 @@ impl<'c> Follower<'c> {
         let Ok(Ok(network)) = tokio::time::timeout(NETWORK_QUERY_TIMEOUT, call).await else {
             return Ok(());
         };
+
         for link in &network.links {
             unknown.remove(link.name.as_str());
         }
         let Some(link) = unknown.first() else {
             return Ok(());
         };
+
         let reason = output::sanitize(&format!(
             "--interface: the network has no link `{link}`; see `leasehold network show`"
         ));
@@ -334,21 +378,21 @@ impl<'c> Follower<'c> {
     }
 
     async fn all_leases(&self) -> Result<(Revision, Vec<HeldLease>), FeedError> {
-        let (mut chunks, mut all) = (
-            self.feed.query(&SELECTION).await?,
-            (Revision::default(), Vec::new()),
-        );
+        let mut chunks = self.feed.query(&SELECTION).await?;
+        let mut revision = Revision::default();
+        let mut leases = Vec::new();
+
         while let Some(chunk) = chunks.next().await? {
-            all.0 = chunk.revision.unwrap_or_default();
+            revision = chunk.revision.unwrap_or_default();
 
             // A client's silence is compared with the present age of its interface, so it must reach the present too.
             let age_secs = u32::try_from(chunk.age_ms / 1000).unwrap_or(u32::MAX);
             for mut lease in chunk.leases {
                 lease.silent_secs = lease.silent_secs.saturating_add(age_secs);
-                all.1.push(lease);
+                leases.push(lease);
             }
         }
-        Ok(all)
+        Ok((revision, leases))
     }
 
     async fn apply(
@@ -356,7 +400,6 @@ impl<'c> Follower<'c> {
         revision: Revision,
         leases: &[HeldLease],
         is_snapshot: bool,
-        has_snapshot: bool,
     ) -> Result<(), Failure> {
         let mut changes = self.table.apply(leases, is_snapshot);
         match &self.kernel {
@@ -375,7 +418,7 @@ impl<'c> Follower<'c> {
                         .iter()
                         .map(|(prefix, hop)| (*prefix, Some(hop.clone())))
                         .collect();
-                } else if !has_snapshot {
+                } else if !self.has_snapshot {
                     changes = self.table.routes_for(leases);
                 }
                 if is_snapshot || !changes.is_empty() {
@@ -392,6 +435,7 @@ impl<'c> Follower<'c> {
         };
         let started = Instant::now();
         let problem = kernel.reconcile(self.table.routes()).await.err();
+
         // At boot, an interface may come up shortly after this command starts.
         let pause = if problem.is_some() {
             RETRY_DELAY
@@ -399,23 +443,12 @@ impl<'c> Follower<'c> {
             RECONCILE_INTERVAL
         };
         self.reconcile_at = Instant::now() + pause.max(started.elapsed() * RECONCILE_PAUSE_FACTOR);
-        self.set_problem(
-            1,
-            problem.map(|reason| format!("cannot update kernel routes: {reason}")),
-        );
-    }
 
-    fn set_problem(&mut self, index: usize, problem: Option<String>) {
-        match (&self.problems[index], &problem) {
-            (None, Some(reason)) => output::eprint(output::sanitize(&format!("warning: {reason}"))),
-            (Some(_), None) => output::eprint(
-                [
-                    "reconnected to the store",
-                    "kernel routes are up to date again",
-                ][index],
-            ),
-            _ => {}
+        match problem {
+            Some(reason) => self
+                .kernel_problem
+                .set(&format!("cannot update kernel routes: {reason}")),
+            None => self.kernel_problem.clear(),
         }
-        self.problems[index] = problem;
     }
 }

@@ -110,6 +110,7 @@ impl Subscribers {
             Some(path) => str::from_utf8(&path.interface_id).ok()?,
             None => &lease.server_interface,
         };
+
         // The name goes into commands for `ip`.
         let is_plain = !name.is_empty()
             && name
@@ -126,20 +127,24 @@ impl Subscribers {
         let Some(subscriber) = self.by_interface.get(name) else {
             return false;
         };
-        let (Some(device), Some(own)) = (
-            subscriber.device,
-            prefix_of(lease).and_then(|p| subscriber.leases.get(&p)),
-        ) else {
+        let Some(device) = subscriber.device else {
             return false;
         };
+        let Some(own) = prefix_of(lease).and_then(|prefix| subscriber.leases.get(&prefix)) else {
+            return false;
+        };
+
+        // Whether another client has been heard on this interface since.
         let is_followed = subscriber
             .leases
             .values()
             .any(|other| other.lease.duid != lease.duid && other.at_ms > own.at_ms);
-        match (device.is_point_to_point, own.device == Some(device)) {
-            (true, is_same_session) => is_same_session && !is_followed,
+        let is_same_device = own.device == Some(device);
+        if device.is_point_to_point {
+            is_same_device && !is_followed
+        } else {
             // A VLAN can have several routers, and keeps them when it is created again.
-            (false, is_same_interface) => is_same_interface || !is_followed,
+            is_same_device || !is_followed
         }
     }
 
@@ -154,6 +159,8 @@ impl Subscribers {
     ) -> Vec<HeldLease> {
         let changed: BTreeSet<Prefix> = leases.iter().filter_map(prefix_of).collect();
         let mut touched = BTreeSet::new();
+
+        // A snapshot omits the leases that are gone.
         if is_snapshot {
             for prefix in Vec::from_iter(
                 self.interfaces
@@ -164,21 +171,25 @@ impl Subscribers {
                 touched.extend(self.remove(prefix).map(|(name, _)| name));
             }
         }
+
         for lease in leases {
             let Some(prefix) = prefix_of(lease) else {
                 continue;
             };
             let before = self.remove(prefix);
             touched.extend(before.as_ref().map(|(name, _)| name.clone()));
+
             let Some(name) = self.named_by(lease) else {
                 continue;
             };
             if lease.ended {
                 continue;
             }
+
             let subscriber = self.by_interface.entry(name.to_owned()).or_default();
             subscriber.device = device_of(name);
             let heard = match before {
+                // The client was not heard recently, so this change does not show which session it is in.
                 Some((old_name, old)) if old_name == name && lease.silent_secs > RECENT_SECS => {
                     Heard {
                         lease: lease.clone(),
@@ -201,6 +212,7 @@ impl Subscribers {
                     }
                 }
             };
+
             subscriber.leases.insert(prefix, heard);
             self.interfaces.insert(prefix, name.to_owned());
             touched.insert(name.to_owned());

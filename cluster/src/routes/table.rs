@@ -56,6 +56,7 @@ impl Router {
         if let Some(name) = self.interfaces.get(&lease.link) {
             return Attached::On(name);
         }
+
         // The name in a lease may be that of a frontend on another machine, so an address counts more.
         let by_address = self.candidates.by_address(lease);
         if by_address.len() != 1
@@ -67,6 +68,7 @@ impl Router {
                 Attached::Disconnected
             };
         }
+
         let name = by_address
             .first()
             .copied()
@@ -88,6 +90,7 @@ impl Router {
         if !self.relays.is_empty() && !relay_addresses.clone().any(is_listed) {
             return None;
         }
+
         match self.attachment_of(lease) {
             Attached::On(interface) => Some(Hop {
                 via: address(&lease.relay.as_ref()?.peer_address)?,
@@ -150,11 +153,13 @@ impl RouteTable {
             }
             blocks.extend(self.aggregates.keys());
         }
+
         for lease in leases {
             let read = |prefix: &Option<_>| convert::prefix(prefix.as_ref()?).ok();
             let Some(prefix) = read(&lease.prefix) else {
                 continue;
             };
+
             touched.push(prefix);
             if let Some((hop, Some(block))) = self.prefixes.remove(&prefix) {
                 self.aggregates
@@ -162,12 +167,16 @@ impl RouteTable {
                     .and_modify(|aggregate| *aggregate.counts.entry(hop).or_insert(1) -= 1);
                 blocks.push(block);
             }
+
             if lease.ended {
                 continue;
             }
             let Some(hop) = self.router.hop(lease) else {
                 continue;
             };
+
+            // Only prefixes behind relays are aggregated, and only into blocks that are larger than
+            // they are.
             let bits = read(&lease.pool)
                 .zip(self.aggregate_bits)
                 .map(|(pool, bits)| bits.max(pool.len_bits()));
@@ -183,6 +192,7 @@ impl RouteTable {
             }
             self.prefixes.insert(prefix, (hop, block));
         }
+
         blocks.sort_unstable();
         blocks.dedup();
         for block in blocks {
@@ -195,6 +205,7 @@ impl RouteTable {
                 );
             }
         }
+
         let mut changes: Vec<Change> = touched
             .into_iter()
             .filter_map(|prefix| self.update_route(prefix))
@@ -223,6 +234,7 @@ impl RouteTable {
         if self.routes.contains_key(&block) && aggregate.counts.contains_key(&aggregate.hop) {
             return false;
         }
+
         match aggregate.counts.iter().max_by_key(|(_, count)| **count) {
             Some((hop, _)) => aggregate.hop = hop.clone(),
             None => drop(self.aggregates.remove(&block)),
@@ -232,11 +244,13 @@ impl RouteTable {
 
     fn update_route(&mut self, prefix: Prefix) -> Option<Change> {
         let hop_of = |block: &Prefix| self.aggregates.get(block).map(|aggregate| &aggregate.hop);
+        // A prefix needs its own route only if its aggregate does not already lead to the same hop.
         let own = self
             .prefixes
             .get(&prefix)
             .filter(|(hop, block)| block.as_ref().and_then(hop_of) != Some(hop));
         let desired = own.map(|(hop, _)| hop).or_else(|| hop_of(&prefix)).cloned();
+
         let old = match &desired {
             Some(hop) => self.routes.insert(prefix, hop.clone()),
             None => self.routes.remove(&prefix),

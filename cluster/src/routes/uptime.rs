@@ -74,6 +74,7 @@ fn creation_times(index: u32) -> nix::Result<Vec<u32>> {
     let netlink = request_addresses(index)?;
     let mut buffer = vec![0; DATAGRAM_LEN_MAX];
     let mut times = Vec::new();
+
     loop {
         // The kernel queues each part of the response during the previous call.
         let len = recv(netlink.as_raw_fd(), &mut buffer, MsgFlags::MSG_DONTWAIT)?;

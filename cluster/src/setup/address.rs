@@ -19,6 +19,7 @@ pub(crate) fn parse_address(text: &str) -> Result<String, String> {
         Err(_) if text.contains(':') => text,
         Err(_) => format!("{text}:{STORE_PORT}"),
     };
+
     if address
         .parse::<SocketAddr>()
         .is_ok_and(|address| address.ip().is_unspecified())
@@ -89,6 +90,7 @@ impl HttpListen {
 pub(crate) fn own_host_names(address: &str) -> Vec<String> {
     let (sender, names) = mpsc::channel();
     let address = address.parse::<SocketAddr>().ok();
+
     // The resolver has no timeout of its own.
     std::thread::spawn(move || {
         if let Ok(name) = dns_lookup::get_hostname() {
@@ -96,6 +98,7 @@ pub(crate) fn own_host_names(address: &str) -> Vec<String> {
             sender
                 .send(name.split('.').next().unwrap_or_default().to_owned())
                 .ok();
+
             let hints = AddrInfoHints {
                 flags: libc::AI_CANONNAME,
                 ..AddrInfoHints::default()
@@ -108,28 +111,33 @@ pub(crate) fn own_host_names(address: &str) -> Vec<String> {
                 sender.send(canonical).ok();
             }
         }
+
         if let Some(Ok(name)) = address.map(|address| dns_lookup::lookup_addr(&address.ip())) {
             sender.send(name).ok();
         }
     });
+
     std::iter::from_fn(|| names.recv_timeout(RESOLVER_TIMEOUT).ok()).collect()
 }
 
 /// Returns the name, address and prefix length for each routable IPv6 address of this machine.
 pub(crate) fn local_addresses() -> Vec<(String, Ipv6Addr, u32)> {
-    let routed = nix::ifaddrs::getifaddrs()
-        .into_iter()
-        .flatten()
-        .filter_map(|interface| {
-            let (address, mask) = (
-                interface.address?.as_sockaddr_in6()?.ip(),
-                interface.netmask?.as_sockaddr_in6()?.ip(),
-            );
-            (!address.is_loopback() && !address.is_unicast_link_local()).then_some((
-                interface.interface_name,
-                address,
-                mask.to_bits().count_ones(),
-            ))
-        });
-    routed.collect()
+    let mut found = Vec::new();
+    for interface in nix::ifaddrs::getifaddrs().into_iter().flatten() {
+        if let Some(address) = interface
+            .address
+            .as_ref()
+            .and_then(|ip| ip.as_sockaddr_in6())
+            && let Some(mask) = interface
+                .netmask
+                .as_ref()
+                .and_then(|ip| ip.as_sockaddr_in6())
+            && !address.ip().is_loopback()
+            && !address.ip().is_unicast_link_local()
+        {
+            let length = mask.ip().to_bits().count_ones();
+            found.push((interface.interface_name, address.ip(), length));
+        }
+    }
+    found
 }

@@ -52,6 +52,7 @@ impl NodeFiles<'_> {
             format!("# Until then, the nodes create their first cluster by themselves.\nbootstrap_until = \"{time:.0}\"\n")
         });
         let backup = self.is_packaged.then(|| backup_table(PACKAGE_BACKUPS));
+
         format!(
             "[store]\nname = \"{name}\"\ncluster = \"{}\"\ndata = \"{data}\"\nlisten = \"{}\"\n\
              # An empty node waits for its cluster or for `leasehold recover`, instead of creating another.\n\
@@ -86,6 +87,7 @@ impl NodeFiles<'_> {
                 "status_socket = \"{PACKAGE_STATUS_SOCKET}\"\nlock_file = \"/var/lib/leasehold-frontend/lock\"\n"
             );
         }
+
         for (interface, link) in attached {
             let relays = if relayed == Some(interface.as_str()) {
                 "relays = true\n"
@@ -98,6 +100,7 @@ impl NodeFiles<'_> {
                 quote(link)
             );
         }
+
         if let Some(interface) =
             relayed.filter(|name| attached.iter().all(|(other, _)| other != name))
         {
@@ -106,6 +109,7 @@ impl NodeFiles<'_> {
                 quote(interface)
             );
         }
+
         text + &self.metrics_and_log(FRONTEND_METRICS_PORT) + &self.tls(Role::Frontend)
     }
 
@@ -127,9 +131,11 @@ impl NodeFiles<'_> {
         let keys = ["ca", "cert", "key"]
             .into_iter()
             .chain(self.has_crl.then_some("crl"));
-        keys.fold("\n[tls]\n".to_owned(), |text, key| {
-            format!("{text}{key} = \"{role}/{key}.pem\"\n")
-        })
+        let mut text = "\n[tls]\n".to_owned();
+        for key in keys {
+            text += &format!("{key} = \"{role}/{key}.pem\"\n");
+        }
+        text
     }
 
     fn store_list(&self) -> toml::Value {

@@ -59,7 +59,8 @@ pub(crate) fn open_profile(file: &Path) -> Result<StoreAccess, Failure> {
 
 /// Repeats `check` until it returns a value or the time is up.
 pub(crate) fn wait_for<T>(check: impl AsyncFn() -> Option<T>) -> Option<T> {
-    let (runtime, started) = (runtime().ok()?, Instant::now());
+    let runtime = runtime().ok()?;
+    let started = Instant::now();
     while started.elapsed() < TIMEOUT {
         if let Some(found) = runtime.block_on(check()) {
             return Some(found);

@@ -39,11 +39,13 @@ pub(super) async fn examine(access: &StoreAccess, report: &mut Report) -> Result
             certificate::check(&cert, None),
         );
     }
+
     let scan = ClusterScan::gather(access).await;
     report.add("cluster", Check::Reach, store::connectivity(&scan));
     for (check, verdicts) in evaluate(&scan) {
         report.add("cluster", check, verdicts);
     }
+
     match scan.unreachable.first() {
         Some(node) if scan.responses.is_empty() => {
             Err(Failure::new(node.kind, "no store node is reachable"))
@@ -56,21 +58,19 @@ fn evaluate(scan: &ClusterScan) -> [(Check, Vec<Verdict>); CHECKS.len()] {
     let Some(cluster) = scan.snapshot() else {
         return CHECKS.map(|check| (check, unchecked("no store node is reachable")));
     };
+
     let mut findings = health::assess(&cluster);
     findings.retain(|found| found.code != Code::NoLeader || !scan.has_hidden_leader());
+
     CHECKS.map(|check| {
         let found = findings
             .iter()
             .filter(|found| found.check == check)
             .cloned()
             .map(Verdict::Health);
-        (
-            check,
-            coverage(scan, &cluster, check)
-                .into_iter()
-                .chain(found)
-                .collect(),
-        )
+        let mut verdicts = coverage(scan, &cluster, check);
+        verdicts.extend(found);
+        (check, verdicts)
     })
 }
 

@@ -53,6 +53,7 @@ impl ClusterScan {
         };
         scan.query_all(access, access.known_addresses().into_iter().collect())
             .await;
+
         let members = scan
             .best()
             .map(|best| best.nodes.as_slice())
@@ -63,6 +64,7 @@ impl ClusterScan {
         });
         let remaining = remaining.map(|member| member.address.clone()).collect();
         scan.query_all(access, remaining).await;
+
         if let Some(leader) = scan
             .leader()
             .map(|leader| single_node(access, &leader.address))
@@ -77,6 +79,7 @@ impl ClusterScan {
             scan.frontends = frontends
                 .map(|response| response.frontends)
                 .unwrap_or_default();
+
             let request = v1::ListPoolsRequest { stale: true };
             let pools = leader
                 .call(async |mut store| store.list_pools(request).await)
@@ -93,6 +96,7 @@ impl ClusterScan {
                 Err(error) => Err(diagnose(access, address, error).await),
             }
         });
+
         for response in join_all(responses).await {
             match response {
                 Ok(response) if self.response_from(&response.status.node).is_some() => {}
@@ -147,6 +151,7 @@ impl ClusterScan {
             mut nodes,
             ..
         } = self.best()?.clone();
+
         // Only a leader tracks the other nodes and collects their warnings.
         if self.leader().is_none() {
             status.leader.clear();
@@ -159,6 +164,7 @@ impl ClusterScan {
                 .filter(|warning| seen.insert(warning.text.clone()))
                 .collect();
         }
+
         let clocks = self
             .clocks()
             .into_iter()
@@ -176,23 +182,18 @@ impl ClusterScan {
 
     /// How many milliseconds each clock is ahead of this machine's, where known.
     pub(super) fn clocks(&self) -> Vec<(&str, Option<i128>)> {
-        let ahead = |response: Option<&NodeResponse>, role, name: &str| {
-            let (time, (before, after)) = (
-                response?.process_info(role, name)?.unix_ms,
-                response?.between_unix_ms,
-            );
-            (time > 0).then(|| i128::from(time) - i128::from(time.min(after).max(before)))
-        };
         let Some(best) = self.best() else {
             return Vec::new();
         };
+
         let mut clocks = vec![("this machine", Some(0))];
         for v1::StoreNodeInfo { name, .. } in &best.nodes {
-            clocks.push((
-                name.as_str(),
-                ahead(self.response_from(name), Role::Store, name),
-            ));
+            let ahead = self
+                .response_from(name)
+                .and_then(|response| response.clock_ahead_ms(Role::Store, name));
+            clocks.push((name.as_str(), ahead));
         }
+
         let partners = best
             .status
             .relationships
@@ -202,7 +203,7 @@ impl ClusterScan {
             .filter(|name| !name.is_empty())
             .collect::<BTreeSet<_>>()
         {
-            clocks.push((name.as_str(), ahead(Some(best), Role::Frontend, name)));
+            clocks.push((name.as_str(), best.clock_ahead_ms(Role::Frontend, name)));
         }
         clocks
     }
@@ -238,6 +239,13 @@ impl NodeResponse {
             .collect()
     }
 
+    /// How far a process's clock is ahead of this machine's. A time within the duration of the RPC counts as 0.
+    fn clock_ahead_ms(&self, role: Role, name: &str) -> Option<i128> {
+        let time = self.process_info(role, name)?.unix_ms;
+        let (before, after) = self.between_unix_ms;
+        (time > 0).then(|| i128::from(time) - i128::from(time.min(after).max(before)))
+    }
+
     fn process_info(&self, role: Role, name: &str) -> Option<&v1::ProcessInfo> {
         let mut processes = self.status.processes.iter();
         processes
@@ -258,6 +266,7 @@ async fn query(access: &StoreAccess, address: &str) -> Result<NodeResponse, Admi
         .call(async |mut store| store.list_store_nodes(request).await)
         .await?
         .nodes;
+
     let before = unix_ms();
     let status = node
         .call(async |mut store| store.status(v1::StatusRequest { stale: true }).await)

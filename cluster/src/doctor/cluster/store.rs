@@ -26,18 +26,18 @@ pub(super) fn connectivity(scan: &ClusterScan) -> Vec<Verdict> {
             .iter()
             .map(|node| unreachable_finding(scan, node)),
     );
+
     // Followers initiate no RPCs, so they have no connectivity data.
-    for from in scan
-        .responses
-        .iter()
-        .filter(|response| response.is_leader() || response.status.leader.is_empty())
-    {
+    for from in &scan.responses {
+        if !from.is_leader() && !from.status.leader.is_empty() {
+            continue;
+        }
+
         let caller = &from.status.node;
-        for to in from
-            .nodes
-            .iter()
-            .filter(|to| !to.reachable && scan.response_from(&to.name).is_some())
-        {
+        for to in &from.nodes {
+            if to.reachable || scan.response_from(&to.name).is_none() {
+                continue;
+            }
             verdicts.push(finding(
                 format!(
                     "{caller} cannot reach {} at {}, although this machine can",
@@ -51,6 +51,7 @@ pub(super) fn connectivity(scan: &ClusterScan) -> Vec<Verdict> {
             ));
         }
     }
+
     if scan.leader().is_none() {
         verdicts.push(Verdict::Unchecked(
             "connections from the leader: no leader is reachable".to_owned(),
@@ -74,6 +75,7 @@ fn unreachable_finding(
             "use a profile with a certificate from `leasehold certs issue --dir CA_DIR --role viewer --name NAME`",
         );
     }
+
     let member = scan
         .best()
         .and_then(|best| best.nodes.iter().find(|node| node.address == *address));
@@ -118,9 +120,10 @@ pub(super) fn pass_if_all_reported(
     let missing = processes
         .iter()
         .filter(|(_, info)| info.is_none_or(|info| info.unix_ms == 0));
-    std::iter::once(Verdict::Pass(detail.to_owned()))
-        .chain(unreported(missing.map(|(name, _)| *name)))
-        .collect()
+
+    let mut verdicts = vec![Verdict::Pass(detail.to_owned())];
+    verdicts.extend(unreported(missing.map(|(name, _)| *name)));
+    verdicts
 }
 
 /// The store itself warns about mixed versions and which process to upgrade next.
@@ -134,10 +137,9 @@ pub(super) fn versions(leader: &NodeResponse) -> Vec<Verdict> {
         .iter()
         .filter(|(_, info)| info.is_none())
         .map(|(name, _)| *name);
-    std::iter::once(Verdict::Pass(format!(
-        "all processes run {}",
-        join_names(versions)
-    )))
-    .chain(unreported(missing))
-    .collect()
+
+    let detail = format!("all processes run {}", join_names(versions));
+    let mut verdicts = vec![Verdict::Pass(detail)];
+    verdicts.extend(unreported(missing));
+    verdicts
 }

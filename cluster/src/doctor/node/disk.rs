@@ -50,6 +50,7 @@ pub(super) async fn gather(dir: &Path) -> Measurement {
         serde_json::from_slice::<Measurement>(&child.wait_with_output().await?.stdout)
             .map_err(io::Error::other)
     };
+
     match tokio::time::timeout(TIMEOUT, run_child).await {
         Ok(result) => result.unwrap_or_else(|error| Measurement::Not(error.to_string())),
         Err(_) => Measurement::Hangs,
@@ -61,19 +62,8 @@ pub(super) async fn gather(dir: &Path) -> Measurement {
 pub(in crate::doctor) fn measure(dir: &Path) -> Measurement {
     let exists = |dir: &&Path| dir.try_exists().unwrap_or(true);
     let dir = dir.ancestors().find(exists).unwrap_or(Path::new("."));
-    let time = || -> io::Result<Duration> {
-        let (mut file, mut times, started) =
-            (tempfile::tempfile_in(dir)?, Vec::new(), Instant::now());
-        while times.is_empty() || (times.len() < WRITES && started.elapsed() < SAMPLING_TIME) {
-            let before = Instant::now();
-            file.write_all(&[0x55; 4096])?;
-            file.sync_data()?;
-            times.push(before.elapsed());
-        }
-        times.sort();
-        Ok(times[times.len() / 2])
-    };
-    match (time(), Space::of(dir)) {
+
+    match (median_write_time(dir), Space::of(dir)) {
         (Ok(usual), space) => Measurement::Writes {
             usual,
             free_bytes: space.map(|space| space.free_bytes),
@@ -89,12 +79,29 @@ pub(in crate::doctor) fn measure(dir: &Path) -> Measurement {
     }
 }
 
+fn median_write_time(dir: &Path) -> io::Result<Duration> {
+    let mut file = tempfile::tempfile_in(dir)?;
+    let mut times = Vec::new();
+    let started = Instant::now();
+
+    while times.is_empty() || (times.len() < WRITES && started.elapsed() < SAMPLING_TIME) {
+        let before = Instant::now();
+        file.write_all(&[0x55; 4096])?;
+        file.sync_data()?;
+        times.push(before.elapsed());
+    }
+
+    times.sort();
+    Ok(times[times.len() / 2])
+}
+
 /// `allowed` is the highest write latency at which Raft's timeouts need not be extended.
 pub(super) fn check(measurement: &Measurement, dir: &Path, allowed: Duration) -> Vec<Verdict> {
     let dir = dir.display();
     let free = format!("free up space (`df -h {dir}`), or shorten `keep` under [history]");
     let repair =
         format!("repair the disk: find it with `findmnt -T {dir}`, and check `dmesg` for errors");
+
     match measurement {
         Measurement::Not(reason) => vec![Verdict::Unchecked(format!(
             "the disk holding {dir}: {reason}"

@@ -24,6 +24,7 @@ pub(super) fn check(http: &HttpConfig, security: Option<&Security>) -> Option<Ve
             false => Verdict::Pass(format!("HTTPS clients can connect to {}", hosts.join(", "))),
         });
     };
+
     let now = SystemTime::now()
         .duration_since(UNIX_EPOCH)
         .unwrap_or_default()

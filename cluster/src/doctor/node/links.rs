@@ -35,7 +35,11 @@ pub(super) fn check_port(config: &FrontendFile) -> Option<Verdict> {
 }
 
 pub(super) fn check_states(interfaces: &[Inspection]) -> Vec<Verdict> {
-    let check = |Inspection { name, state, .. }: &Inspection| match state {
+    interfaces.iter().map(check_state).collect()
+}
+
+fn check_state(Inspection { name, state, .. }: &Inspection) -> Verdict {
+    match state {
         InterfaceState::Up => Verdict::Pass(format!("{name} is up")),
         InterfaceState::Absent => finding(
             format!("there is no interface {name}"),
@@ -59,8 +63,7 @@ pub(super) fn check_states(interfaces: &[Inspection]) -> Vec<Verdict> {
                 "run `sysctl net/ipv6/conf/{name}/disable_ipv6=0`. If `ip -6 address show dev {name}` then shows no fe80:: address, or one that is `dadfailed`, add another"
             ),
         ),
-    };
-    interfaces.iter().map(check).collect()
+    }
 }
 
 /// Skipped unless the frontend is known to be running, because the memberships could belong to another process.
@@ -70,12 +73,15 @@ pub(super) fn check_groups(interfaces: &[Inspection], is_running: bool) -> Vec<V
             "the frontend does not appear to be running".to_owned(),
         )];
     }
-    let check = |Inspection {
-                     name,
-                     state,
-                     missing,
-                 }: &Inspection| match missing.as_deref() {
-        _ if *state != InterfaceState::Up => Verdict::Unchecked(format!("{name} is not usable")),
+    interfaces.iter().map(check_joined).collect()
+}
+
+fn check_joined(interface: &Inspection) -> Verdict {
+    let name = &interface.name;
+    match interface.missing.as_deref() {
+        _ if interface.state != InterfaceState::Up => {
+            Verdict::Unchecked(format!("{name} is not usable"))
+        }
         None => Verdict::Unchecked(format!("cannot list the multicast groups of {name}")),
         Some([]) => Verdict::Pass(format!("joined on {name}")),
         Some(missing) => finding(
@@ -92,8 +98,7 @@ pub(super) fn check_groups(interfaces: &[Inspection], is_running: bool) -> Vec<V
                  `interface_down` in its log"
             ),
         ),
-    };
-    interfaces.iter().map(check).collect()
+    }
 }
 
 /// Statistics of the kernel's IPv6 neighbour table.
@@ -118,23 +123,23 @@ pub(super) fn neighbours() -> Option<Neighbours> {
 
 /// Parses a header followed by one line of hexadecimal counters per CPU. `entries` is the same on every line.
 fn parse_neighbours(table: &str, max: u64) -> Option<Neighbours> {
-    let column = |name: &str| -> Option<Vec<u64>> {
-        let at = table
-            .lines()
-            .next()?
-            .split_ascii_whitespace()
-            .position(|head| head == name)?;
-        table
-            .lines()
-            .skip(1)
-            .map(|line| u64::from_str_radix(line.split_ascii_whitespace().nth(at)?, 16).ok())
-            .collect()
-    };
     Some(Neighbours {
         max,
-        entries: *column("entries")?.first()?,
-        overflows: column("table_fulls")?.iter().sum(),
+        entries: *column(table, "entries")?.first()?,
+        overflows: column(table, "table_fulls")?.iter().sum(),
     })
+}
+
+/// The values under one heading of such a table.
+fn column(table: &str, name: &str) -> Option<Vec<u64>> {
+    let mut lines = table.lines();
+    let at = lines
+        .next()?
+        .split_ascii_whitespace()
+        .position(|head| head == name)?;
+    lines
+        .map(|line| u64::from_str_radix(line.split_ascii_whitespace().nth(at)?, 16).ok())
+        .collect()
 }
 
 pub(super) fn check_neighbours(table: Option<Neighbours>) -> Verdict {
@@ -150,12 +155,14 @@ pub(super) fn check_neighbours(table: Option<Neighbours>) -> Verdict {
             neighbours::REMEDY
         ));
     };
+
     let usage = format!("{entries} of {max} neighbour table entries are in use");
     // Enlarging the table does not reset the overflow counter, so use it only while the table has its default size.
     let has_overflowed = overflows > 0 && NeighboursMax::Known(max).warning().is_some();
     if !has_overflowed && entries < max - max / 4 {
         return Verdict::Pass(usage);
     }
+
     let larger = max.saturating_mul(4).max(16_384);
     finding(
         format!(

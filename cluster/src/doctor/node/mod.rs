@@ -52,6 +52,7 @@ async fn check_store_node(file: &Path, store: &StoreFile, report: &mut Report) {
         (&config.cluster, Role::Store, name),
         report,
     );
+
     let port = Port {
         role: Role::Store,
         address: config.listen,
@@ -72,6 +73,7 @@ async fn check_store_node(file: &Path, store: &StoreFile, report: &mut Report) {
         port_verdicts.extend(https::check(http, security.as_ref()));
     }
     report.add(name, Check::Port, port_verdicts);
+
     let measurement = disk::gather(&config.data_dir).await;
     report.add(
         name,
@@ -82,6 +84,7 @@ async fn check_store_node(file: &Path, store: &StoreFile, report: &mut Report) {
             config.timing.max_write_latency(),
         ),
     );
+
     // A running node must also be reachable at the address that its peers use.
     let nodes = config
         .nodes
@@ -107,10 +110,12 @@ async fn check_frontend(file: &Path, config: &FrontendFile, report: &mut Report)
         (&config.cluster, Role::Frontend, name),
         report,
     );
+
     let budget = match &config.status_socket {
         Some(socket) => Some(frontend_status::query(socket).await),
         None => None,
     };
+
     let port = Port {
         role: Role::Frontend,
         address: config.listen.into(),
@@ -120,11 +125,13 @@ async fn check_frontend(file: &Path, config: &FrontendFile, report: &mut Report)
     let mut port_verdicts = port.check(&owner);
     port_verdicts.extend(links::check_port(config));
     report.add(name, Check::Port, port_verdicts);
+
     report.add(
         name,
         Check::Process,
         session::check(budget.as_ref(), &owner),
     );
+
     if !config.interfaces.is_empty() {
         let interfaces = links::gather(&config.interfaces);
         report.add(name, Check::Interfaces, links::check_states(&interfaces));
@@ -134,6 +141,7 @@ async fn check_frontend(file: &Path, config: &FrontendFile, report: &mut Report)
             links::check_groups(&interfaces, owner == PortOwner::ThisNode),
         );
     }
+
     // Only directly attached clients use neighbour table entries.
     if config
         .interfaces
@@ -146,6 +154,7 @@ async fn check_frontend(file: &Path, config: &FrontendFile, report: &mut Report)
             vec![links::check_neighbours(links::neighbours())],
         );
     }
+
     let nodes = config
         .store
         .iter()
@@ -179,6 +188,7 @@ fn check_certificates(
              CA_DIR --role ROLE --name NAME` prints",
         )],
     };
+
     report.add(name, Check::Certificates, verdicts);
     security.ok()
 }

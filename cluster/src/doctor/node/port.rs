@@ -56,6 +56,7 @@ impl Port<'_> {
         if sockets.is_empty() {
             return PortOwner::Unbound;
         }
+
         let processes = fs::read_dir("/proc")
             .into_iter()
             .flatten()
@@ -64,53 +65,54 @@ impl Port<'_> {
         let owners: Vec<PathBuf> = processes
             .filter(|process| has_any_socket(process, &sockets))
             .collect();
-        match owners.first() {
-            None => PortOwner::Unknown(
+        let Some(first) = owners.first() else {
+            return PortOwner::Unknown(
                 "the port is in use; run this as root to identify the process".to_owned(),
-            ),
-            Some(_)
-                if owners
-                    .iter()
-                    .any(|process| has_file_argument(process, self.file)) =>
-            {
-                PortOwner::ThisNode
-            }
-            Some(process) => PortOwner::Other {
-                program: fs::read_to_string(process.join("comm"))
-                    .unwrap_or_default()
-                    .trim()
-                    .to_owned(),
-                pid: process
-                    .file_name()
-                    .unwrap_or_default()
-                    .display()
-                    .to_string(),
-            },
+            );
+        };
+
+        if owners
+            .iter()
+            .any(|process| has_file_argument(process, self.file))
+        {
+            return PortOwner::ThisNode;
+        }
+        PortOwner::Other {
+            program: fs::read_to_string(first.join("comm"))
+                .unwrap_or_default()
+                .trim()
+                .to_owned(),
+            pid: first.file_name().unwrap_or_default().display().to_string(),
         }
     }
 
     /// Returns the sockets in a `/proc/net` table that use this port, as `socket:[inode]` link targets.
     fn sockets(&self, table: &str) -> BTreeSet<PathBuf> {
-        let socket = |line: &str| {
-            let fields: Vec<&str> = line.split_ascii_whitespace().collect();
-            let (local, ours) = (local_address(fields.get(1)?)?, self.address);
-            let overlaps = local.ip() == ours.ip()
-                || local.ip().is_unspecified()
-                || ours.ip().is_unspecified();
-            let is_listening = self.role != Role::Store || *fields.get(3)? == LISTENING;
-            let inode = fields.get(9)?;
-            (local.port() == ours.port() && overlaps && is_listening)
-                .then(|| format!("socket:[{inode}]").into())
-        };
-        table.lines().filter_map(socket).collect()
+        table.lines().filter_map(|line| self.socket(line)).collect()
+    }
+
+    /// Returns the socket in one line of such a table, if it uses this port.
+    fn socket(&self, line: &str) -> Option<PathBuf> {
+        let fields: Vec<&str> = line.split_ascii_whitespace().collect();
+        let local = local_address(fields.get(1)?)?;
+        let ours = self.address;
+
+        let overlaps =
+            local.ip() == ours.ip() || local.ip().is_unspecified() || ours.ip().is_unspecified();
+        let is_listening = self.role != Role::Store || *fields.get(3)? == LISTENING;
+        let inode = fields.get(9)?;
+        (local.port() == ours.port() && overlaps && is_listening)
+            .then(|| format!("socket:[{inode}]").into())
     }
 
     pub(super) fn check(&self, owner: &PortOwner) -> Vec<Verdict> {
-        let (role, file) = (self.role, self.file.display());
+        let role = self.role;
+        let file = self.file.display();
         let port = format!("{} {}", self.protocol().to_uppercase(), self.address);
         let start = format!(
             "`systemctl start leasehold-{role}`, or without the package `leasehold {role} -c {file}`"
         );
+
         vec![match owner {
             PortOwner::ThisNode => Verdict::Pass(format!("running and listening on {port}")),
             PortOwner::Unknown(reason) => Verdict::Unchecked(format!("{port}: {reason}")),
@@ -142,6 +144,7 @@ fn local_address(text: &str) -> Option<SocketAddr> {
                 .to_ne_bytes(),
         );
     }
+
     let address: IpAddr = match <[u8; 4]>::try_from(&bytes[..]) {
         Ok(bytes) => Ipv4Addr::from(bytes).into(),
         Err(_) => Ipv6Addr::from(<[u8; 16]>::try_from(&bytes[..]).ok()?).into(),

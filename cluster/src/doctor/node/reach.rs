@@ -22,6 +22,7 @@ pub(super) async fn check(
             "this is the only store node, and it does not appear to be running".to_owned(),
         )];
     }
+
     let mut verdicts = vec![Verdict::Pass(format!(
         "all configured store nodes are reachable ({})",
         nodes.len()
@@ -51,6 +52,7 @@ pub(in crate::doctor) async fn probe(
             .into(),
         Err(error) => error.into(),
     };
+
     // Tonic wraps our connector's error and adds nothing to it.
     let mut causes = std::iter::successors(Some(&*error), |cause| (*cause).source());
     let cause = causes.find_map(|cause| cause.downcast_ref::<ConnectError>());

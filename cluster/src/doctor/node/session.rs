@@ -26,6 +26,7 @@ pub(super) fn check(
         }
         Some(Err(error)) => return vec![Verdict::Unchecked(error.to_string())],
     };
+
     let mut verdicts = vec![Verdict::Pass("connected to the store".to_owned())];
     if !budget.store.in_reach {
         verdicts.push(finding(
@@ -41,6 +42,7 @@ pub(super) fn check(
              certificate",
         ));
     }
+
     let edit = "edit [[interface]] in its file and restart it while the store is reachable, or edit the network file \
      and run `leasehold network apply FILE`";
     verdicts.extend(budget.warnings.iter().map(|warning| finding(warning, edit)));
