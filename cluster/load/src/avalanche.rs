@@ -122,6 +122,7 @@ impl AvalancheTally {
         if std::mem::replace(&mut self.is_bound[client as usize], true) {
             return;
         }
+
         self.unbound -= 1;
         let elapsed = now.saturating_since(self.started);
         self.all.record(elapsed);
@@ -134,27 +135,28 @@ impl AvalancheTally {
     }
 
     pub(crate) fn report(&self) -> AvalancheReport {
-        let by_cohort = Cohort::ALL.into_iter().map(|cohort| {
+        let mut by_part = BTreeMap::new();
+        for cohort in Cohort::ALL {
             let clients = self
                 .cohorts
                 .iter()
                 .filter(|other| **other == cohort)
                 .count();
-            let clients = u64::try_from(clients).unwrap_or(u64::MAX);
-            (
-                cohort.name(),
-                CohortReport {
-                    clients,
+            if clients > 0 {
+                let report = CohortReport {
+                    clients: u64::try_from(clients).unwrap_or(u64::MAX),
                     bound_after: Percentiles::from_histogram(&self.by_cohort[cohort as usize]),
-                },
-            )
-        });
+                };
+                by_part.insert(cohort.name(), report);
+            }
+        }
+
         let window = self.last_started.saturating_since(self.started);
         AvalancheReport {
             begun_within_ms: u64::try_from(window.as_millis()).unwrap_or(u64::MAX),
             unbound: self.unbound,
             bound_after: Percentiles::from_histogram(&self.all),
-            by_part: by_cohort.filter(|(_, cohort)| cohort.clients > 0).collect(),
+            by_part,
         }
     }
 }
@@ -188,24 +190,27 @@ impl fmt::Display for AvalancheReport {
             "avalanche: all clients started within {} ms",
             self.begun_within_ms
         )?;
-        let mut line = |label: &str, bound: &Percentiles| {
-            let [p50, p90, p99, all] =
-                [bound.p50_us, bound.p90_us, bound.p99_us, bound.max_us].map(seconds);
-            writeln!(
-                f,
-                "{label:<22}{:>10} bound: p50 {p50:.3} s, p90 {p90:.3} s, p99 {p99:.3} s, max {all:.3} s",
-                bound.count
-            )
-        };
-        line("all", &self.bound_after)?;
+
+        write_bound(f, "all", &self.bound_after)?;
         for (name, cohort) in &self.by_part {
-            line(&format!("starting with {name}"), &cohort.bound_after)?;
+            write_bound(f, &format!("starting with {name}"), &cohort.bound_after)?;
         }
+
         if self.unbound > 0 {
             writeln!(f, "NOT BOUND: {} clients", self.unbound)?;
         }
         Ok(())
     }
+}
+
+fn write_bound(f: &mut fmt::Formatter<'_>, label: &str, bound: &Percentiles) -> fmt::Result {
+    let [p50, p90, p99, all] =
+        [bound.p50_us, bound.p90_us, bound.p99_us, bound.max_us].map(seconds);
+    writeln!(
+        f,
+        "{label:<22}{:>10} bound: p50 {p50:.3} s, p90 {p90:.3} s, p99 {p99:.3} s, max {all:.3} s",
+        bound.count
+    )
 }
 
 fn seconds(us: u64) -> f64 {

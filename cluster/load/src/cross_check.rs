@@ -35,6 +35,7 @@ pub(crate) fn agrees(bytes: &[u8], message: &ServerMessage<'_>) -> bool {
     if !is_comparable(message) {
         return true;
     }
+
     let kind = match message.kind {
         ServerMessageKind::Advertise => MessageType::Advertise,
         ServerMessageKind::Reply => MessageType::Reply,
@@ -44,6 +45,7 @@ pub(crate) fn agrees(bytes: &[u8], message: &ServerMessage<'_>) -> bool {
     let Ok(other) = v6::Message::decode(&mut Decoder::new(bytes)) else {
         return false;
     };
+
     let options = other.opts();
     let duid = |code| match options.get(code) {
         Some(DhcpOption::ClientId(duid) | DhcpOption::ServerId(duid)) => Some(duid.as_slice()),
@@ -98,6 +100,7 @@ fn is_same_ia(option: &DhcpOption, ia: &ServerIa<'_>) -> bool {
         DhcpOption::IAPD(other) => (IaKind::Pd, other.id, other.t1, other.t2, &other.opts),
         _ => return false,
     };
+
     let is_lease =
         |option: &&DhcpOption| matches!(option, DhcpOption::IAAddr(_) | DhcpOption::IAPrefix(_));
     (kind, iaid, t1, t2) == (ia.kind, ia.iaid, ia.timers.t1_secs, ia.timers.t2_secs)

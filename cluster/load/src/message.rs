@@ -75,6 +75,7 @@ pub(crate) fn write<L: IntoIterator<Item = Prefix>>(
     if let Some(server) = message.server {
         out.option(opt::SERVER_ID, server)?;
     }
+
     let times = LeaseTimes {
         preferred_secs: 0,
         valid_secs: 0,
@@ -96,6 +97,7 @@ pub(crate) fn write<L: IntoIterator<Item = Prefix>>(
         }
         out.end_option()?;
     }
+
     let requested: &[u16] = match message.kind {
         MessageKind::Solicit | MessageKind::Request => {
             &[opt::DNS_SERVERS, opt::DOMAIN_LIST, opt::SOL_MAX_RT]

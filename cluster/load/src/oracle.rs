@@ -66,11 +66,13 @@ impl Oracle {
             self.record_release(client, prefix);
             return None;
         }
+
         let until = valid
             .finite_secs()
             .map_or(LocalTime::NEVER, |_| now + valid.as_duration());
         let replaced = self.held.insert(prefix, Assignment { client, until });
         let conflict = self.conflict(now, client, prefix, replaced);
+
         self.lengths.insert(prefix.len_bits());
         self.sweep(now);
         conflict
@@ -111,6 +113,9 @@ impl Oracle {
                 let key = Prefix::containing(prefix.bits(), u32::from(*len)).ok()?;
                 self.held.get_key_value(&key)
             });
+
+        // Only longer prefixes can lie inside this one, so skip the search if none were ever
+        // promised.
         let is_leaf = self
             .lengths
             .last()
@@ -123,6 +128,7 @@ impl Oracle {
                     .range(prefix..=Prefix::address(prefix.last_bits())),
             )
         };
+
         // Keys sort by first address, so the range also includes shorter prefixes that start there. All of them
         // overlap.
         containing

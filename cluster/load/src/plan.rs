@@ -208,12 +208,14 @@ impl LoadCommand {
                 );
             }
         };
+
         let seed = match self.seed {
             Some(seed) => seed,
             None => getrandom::u64().map_err(|error| {
                 format!("cannot generate a random seed: {error}; specify --seed")
             })?,
         };
+
         let in_flight = match (self.in_flight, self.rate) {
             (None, None) => Some(IN_FLIGHT_DEFAULT),
             (limit, _) => limit,
@@ -227,6 +229,7 @@ impl LoadCommand {
             None => (CLIENTS_DEFAULT, DURATION_DEFAULT),
             Some(_) => (AVALANCHE_CLIENTS_DEFAULT, AVALANCHE_DURATION_DEFAULT),
         };
+
         Ok(Plan {
             target,
             clients: self.clients.unwrap_or(clients),

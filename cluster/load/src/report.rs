@@ -116,20 +116,18 @@ impl Report {
             }
         };
         let ms = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
-        let latency = Exchange::ALL
-            .into_iter()
-            .map(|exchange| {
-                (
-                    exchange.name(),
-                    Percentiles::from_histogram(&stats.exchanges[exchange as usize]),
-                )
-            })
-            .filter(|(_, percentiles)| percentiles.count > 0);
-        let (new_lease, renewal) = (
-            Percentiles::from_histogram(&stats.new_lease),
-            Percentiles::from_histogram(&stats.renewal),
-        );
+
+        let mut latency = BTreeMap::new();
+        for exchange in Exchange::ALL {
+            let percentiles = Percentiles::from_histogram(&stats.exchanges[exchange as usize]);
+            if percentiles.count > 0 {
+                latency.insert(exchange.name(), percentiles);
+            }
+        }
+        let new_lease = Percentiles::from_histogram(&stats.new_lease);
+        let renewal = Percentiles::from_histogram(&stats.renewal);
         let exchanges = stats.exchanges_done();
+
         Self {
             passed: stats.faults.is_empty() && stats.duplicates == 0 && exchanges > 0,
             seconds,
@@ -137,18 +135,18 @@ impl Report {
             clients_bound: bound,
             clients_unanswered: generator.clients_waiting(),
             exchanges,
-            exchanges_per_second: per_second(generator.done_in_time.0),
+            exchanges_per_second: per_second(generator.exchanges_in_time),
             leases_given: new_lease.count,
-            leases_given_per_second: per_second(generator.done_in_time.1),
+            leases_given_per_second: per_second(generator.leases_in_time),
             renewals_answered: renewal.count,
-            latency: latency.collect(),
+            latency,
             new_lease,
             renewal,
             longest_waits: LongestWaits {
                 new_lease_ms: ms(stats.new_lease.longest),
                 renewal_ms: ms(stats.renewal.longest),
-                unanswered_new_lease_ms: ms(generator.still_waiting.0),
-                unanswered_renewal_ms: ms(generator.still_waiting.1),
+                unanswered_new_lease_ms: ms(generator.still_waiting.new_lease),
+                unanswered_renewal_ms: ms(generator.still_waiting.renewal),
             },
             datagrams_sent: stats.sent,
             datagrams_received: stats.received,
@@ -218,6 +216,7 @@ impl fmt::Display for Report {
             self.clients_bound,
             self.clients
         )?;
+
         let mut rows: Vec<(&str, &Percentiles)> =
             self.latency.iter().map(|(name, p)| (*name, p)).collect();
         rows.push(("wait for a new lease", &self.new_lease));
@@ -234,9 +233,11 @@ impl fmt::Display for Report {
             }
             writeln!(f)?;
         }
+
         if let Some(avalanche) = &self.avalanche {
             write!(f, "{avalanche}")?;
         }
+
         let waits = &self.longest_waits;
         writeln!(
             f,
@@ -247,6 +248,7 @@ impl fmt::Display for Report {
             waits.unanswered_new_lease_ms,
             waits.unanswered_renewal_ms
         )?;
+
         writeln!(
             f,
             "datagrams: {} sent, {} received, {} dropped by the load generator",
@@ -267,6 +269,7 @@ impl fmt::Display for Report {
                 self.late_answers, self.leases_lost, self.leases_expired
             )?;
         }
+
         for cpu in &self.cpu {
             writeln!(
                 f,
@@ -274,10 +277,12 @@ impl fmt::Display for Report {
                 cpu.pid, cpu.name, cpu.cpu_seconds, cpu.us_per_exchange
             )?;
         }
+
         counts(f, "INVALID RESPONSES", &self.wrong_answers)?;
         for example in self.wrong_examples.iter().chain(&self.double_examples) {
             writeln!(f, "  {example}")?;
         }
+
         let verdict = if self.passed { "PASSED" } else { "FAILED" };
         let invalid: u64 = self.wrong_answers.values().sum();
         let reason = if self.exchanges == 0 {

@@ -17,6 +17,7 @@ pub(crate) struct Schedule {
     pub max_count: Option<u32>,
 }
 
+/// As in the RFC, an MRT or MRC of 0 means no limit.
 const fn schedule(initial_secs: u64, max_interval_secs: u64, max_count: u32) -> Schedule {
     Schedule {
         initial: Duration::from_secs(initial_secs),
@@ -103,6 +104,7 @@ impl Retransmission {
         if self.schedule.max_count.is_some_and(|max| self.sent >= max) {
             return false;
         }
+
         self.sent += 1;
         self.current = match self.schedule.max_interval {
             Some(max_interval) if rand.scale(self.current, 2) > max_interval => {

@@ -79,6 +79,7 @@ impl Run {
             shares,
             ..Progress::default()
         });
+
         let packets = Arc::new(PacketStats::default());
         let packet_loop = PacketLoop {
             socket: Arc::new(ServerSocket::open(&socket_config)?),
@@ -89,6 +90,7 @@ impl Run {
             overload_queue: None,
             send_threads: 0,
         };
+
         let generator = Generator::new(plan, Arc::clone(&progress), waker);
         Ok(Self {
             thread: packet_loop.spawn(generator)?,
@@ -135,9 +137,11 @@ impl Run {
         while !self.progress.finished.load(Ordering::Acquire) && !self.thread.is_finished() {
             std::thread::sleep(JOIN_POLL);
         }
+
         let generator = self.thread.stop()?;
         let dropped = self.packets.counts().datagrams_dropped_by_kernel;
         let now = leasehold_frontend::io::clock::now();
+
         let held = generator.clients.iter().flat_map(|client| {
             client
                 .leases()
@@ -172,6 +176,7 @@ pub fn run(command: LoadCommand) -> Result<(), Failure> {
         times.map_err(Failure::other)
     };
     let failed = |error: LoadError| Failure::other(error);
+
     let before = cpu_times()?;
     let run = Run::start(plan).map_err(failed)?;
     let counter = Counter::new("exchanges completed");
@@ -180,9 +185,11 @@ pub fn run(command: LoadCommand) -> Result<(), Failure> {
         std::thread::sleep(JOIN_POLL);
     }
     drop(counter);
+
     let mut report = run.join().map_err(failed)?.report;
     report.add_cpu(&before, &cpu_times()?);
     output::print(command.output.render(&report, Report::to_string)?)?;
+
     if report.passed {
         Ok(())
     } else if report.exchanges == 0 && !report.refusals.is_empty() {

@@ -131,6 +131,7 @@ impl Target {
                 } else {
                     &options[..1]
                 };
+
                 encode_relay_forward(&[ForwardLevel { header, options }], out, inner)
             }
             Self::Direct { .. } => inner(out),
@@ -150,6 +151,7 @@ impl Target {
                 let level = reply.levels.first()?;
                 let [.., a, b, c, d] = level.header.peer_address.octets();
                 let client = u32::from_be_bytes([a, b, c, d]);
+
                 let header_matches = reply.levels.len() == 1
                     && level.header == Self::header(client, *link_address)
                     && level.options.first(opt::RELAY_SOURCE_PORT) == Some(&[0, 0]);

@@ -101,6 +101,7 @@ pub(crate) fn check_ia(
         {
             continue;
         }
+
         if lease.preferred_secs > lease.valid_secs {
             return Err(Fault::PreferredAboveValid);
         }
@@ -112,17 +113,20 @@ pub(crate) fn check_ia(
         if !is_usable(ia.kind, prefix) {
             return Err(Fault::BadLease);
         }
+
         promises.push(ReceivedLease {
             prefix,
             preferred: Lifetime::from_wire(lease.preferred_secs),
             valid: Lifetime::from_wire(lease.valid_secs),
         });
     }
+
     let timers = ia.timers;
     // 0 leaves T1 or T2 to the client.
     if timers.t1_secs != 0 && timers.t2_secs != 0 && timers.t1_secs > timers.t2_secs {
         return Err(Fault::T1AboveT2);
     }
+
     let refused = ia
         .status
         .map(|status| status.code)
@@ -140,6 +144,7 @@ pub(crate) fn check_ia(
             return Err(Fault::LeaseIgnored);
         }
     }
+
     Ok(IaVerdict {
         refused,
         t1_secs: timers.t1_secs,

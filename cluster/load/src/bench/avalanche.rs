@@ -123,6 +123,7 @@ pub(super) fn run(command: &AvalancheCommand) -> Result<(), Failure> {
             .write(&file, &text)
             .map_err(|e| LocalError::from(e).into())
     })?;
+
     let mut runs: [Vec<VariantRun>; 2] = [Vec::new(), Vec::new()];
     for number in 1..=command.runs {
         // The order alternates, since the second avalanche finds more leases in the store.
@@ -143,6 +144,7 @@ pub(super) fn run(command: &AvalancheCommand) -> Result<(), Failure> {
             runs[which].push(run);
         }
     }
+
     output::print(format_args!(
         "medians of {} runs each: {} clients starting within {} s, {}% with leases ({}% of these rebind)\n{}",
         command.runs,
@@ -182,10 +184,12 @@ fn measure(
     let report = Run::start(plan.clone())?.join()?.report;
     harness::wait_all_reported(cluster)?;
     let after = cpu_times(cluster)?;
+
     if !report.passed {
         return Err(Failure::new(ExitKind::CheckFailed, report));
     }
     check_store(cluster, plan, variant, &report)?;
+
     let used = before
         .iter()
         .zip(&after)
@@ -214,6 +218,7 @@ fn dropped_by_kernel(cluster: &LocalCluster, variant: &Variant) -> Result<u64, F
     let port_suffix = address
         .map(|address| format!(":{:04X}", address.port()))
         .unwrap_or_default();
+
     // The second column is the local address and port in hexadecimal, the last one the number of drops.
     let row = text.lines().find(|line| {
         line.split_whitespace()
@@ -241,6 +246,7 @@ fn check_store(
         ..v1::ListLeasesRequest::default()
     };
     let leases = cluster.leases_matching(&request)?;
+
     let mut lease_counts: BTreeMap<u32, u32> = BTreeMap::new();
     for lease in leases.iter().filter_map(|info| info.lease.as_ref()) {
         let duid = lease
@@ -251,6 +257,7 @@ fn check_store(
             *lease_counts.entry(client).or_default() += 1;
         }
     }
+
     let duplicates = lease_counts.values().filter(|leases| **leases > 1).count();
     if duplicates > 0 {
         let message = format!(
@@ -279,6 +286,7 @@ impl fmt::Display for Comparison<'_> {
             write!(f, "{:>12}", variant.link)?;
         }
         writeln!(f)?;
+
         let bound = |metric: fn(&Percentiles) -> u64| {
             move |run: &VariantRun| {
                 run.report
@@ -291,6 +299,7 @@ impl fmt::Display for Comparison<'_> {
         self.line(f, "  p50", 3, &bound(|p| p.p50_us))?;
         self.line(f, "  p90", 3, &bound(|p| p.p90_us))?;
         self.line(f, "  p99", 3, &bound(|p| p.p99_us))?;
+
         for (part, label) in [
             ("renew", "all Renews answered (s)"),
             ("rebind", "all Rebinds answered (s)"),
@@ -310,6 +319,7 @@ impl fmt::Display for Comparison<'_> {
             self.line(f, "  p50", 3, &of_part(|p| p.p50_us))?;
             self.line(f, "  p99", 3, &of_part(|p| p.p99_us))?;
         }
+
         self.line(f, "clients not bound", 0, &|run| {
             run.report
                 .avalanche

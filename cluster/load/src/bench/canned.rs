@@ -80,15 +80,15 @@ fn write_response(forward: &[u8], out: &mut Vec<u8>) -> Option<()> {
     let (header, relay_options) = forward.split_first_chunk::<RELAY_HEADER_LEN>()?;
     let ([kind, transaction @ ..], options) =
         option(relay_options, opt::RELAY_MESSAGE)?.split_first_chunk::<4>()?;
-    let (duid, iaid) = (
-        option(options, opt::CLIENT_ID)?,
-        option(options, opt::IA_NA)?.first_chunk::<4>()?,
-    );
+    let duid = option(options, opt::CLIENT_ID)?;
+    let iaid = option(options, opt::IA_NA)?.first_chunk::<4>()?;
+
     out.push(msg::RELAY_REPLY);
     out.extend(&header[1..]);
     if let Some(port) = option(relay_options, opt::RELAY_SOURCE_PORT) {
         write_option(out, opt::RELAY_SOURCE_PORT, port)?;
     }
+
     write_header(
         out,
         opt::RELAY_MESSAGE,
@@ -102,6 +102,8 @@ fn write_response(forward: &[u8], out: &mut Vec<u8>) -> Option<()> {
     out.extend(transaction);
     write_option(out, opt::CLIENT_ID, duid)?;
     write_option(out, opt::SERVER_ID, &SERVER_DUID)?;
+
+    // One IA_NA with T1 and T2, and one address with its lifetimes.
     write_header(out, opt::IA_NA, IA_LEN)?;
     out.extend(iaid);
     out.extend([1800_u32, 2880].map(u32::to_be_bytes).as_flattened());

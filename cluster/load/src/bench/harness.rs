@@ -30,9 +30,11 @@ pub(super) fn start_cluster(
         stores: 3,
         frontends: names,
     };
+
     let mut cluster = LocalCluster::create(options)?;
     customize(cluster.layout())?;
     cluster.start_all()?;
+
     let network = dir.join("network.toml");
     cluster
         .layout()

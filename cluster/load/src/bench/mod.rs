@@ -23,6 +23,7 @@ use crate::local::LocalCluster;
 use crate::plan::Plan;
 use crate::report::Report;
 use crate::run::Run;
+use crate::stats::Percentiles;
 use harness::{as_f64, cpu_times, median, start_cluster, temp_dir, wait_all_reported};
 
 const LINK_ADDRESS: Ipv6Addr = Ipv6Addr::new(0x2001, 0xdb8, 0xbe, 0, 0, 0, 0, 1);
@@ -95,24 +96,27 @@ pub fn run(command: &BenchCommand) -> Result<(), Failure> {
         Some(BenchKind::Canned(command)) => return canned::run(command),
         None => {}
     }
+
     let dir = temp_dir()?;
     let mut cluster = start_cluster(dir.path(), &["fe-a"], NETWORK, |_| Ok(()))?;
     let mut new_leases = Vec::new();
     let mut renewals = Vec::new();
+
     for number in 1..=command.runs {
         let seed = u64::from(number);
         let plan = new_lease_plan(command, &cluster, seed);
-        let measurement = measure(&mut cluster, &plan, |r| {
-            (r.leases_given, r.new_lease.p50_us, r.new_lease.p99_us)
+        let measurement = measure(&mut cluster, &plan, |report| {
+            (report.leases_given, report.new_lease)
         })?;
         output::print(format_args!(
             "run {number}: {:>8.0} four-message exchanges/s",
             measurement.per_second
         ))?;
         new_leases.push(measurement);
+
         let plan = renewal_plan(command, &cluster, seed + 1_000_000);
-        let measurement = measure(&mut cluster, &plan, |r| {
-            (r.renewals_answered, r.renewal.p50_us, r.renewal.p99_us)
+        let measurement = measure(&mut cluster, &plan, |report| {
+            (report.renewals_answered, report.renewal)
         })?;
         output::print(format_args!(
             "run {number}: {:>8.0} renewals/s",
@@ -120,6 +124,7 @@ pub fn run(command: &BenchCommand) -> Result<(), Failure> {
         ))?;
         renewals.push(measurement);
     }
+
     output::print(format_args!(
         "\nmedians of {} runs of {} s, {} in flight:\n{}\n{}",
         command.runs,
@@ -176,35 +181,36 @@ fn servers(cluster: &LocalCluster) -> Vec<std::net::SocketAddrV6> {
         .collect()
 }
 
+/// `select` picks the number of operations and their waits from the report.
 fn measure(
     cluster: &mut LocalCluster,
     plan: &Plan,
-    metrics: impl Fn(&Report) -> (u64, u64, u64),
+    select: impl Fn(&Report) -> (u64, Percentiles),
 ) -> Result<Measurement, Failure> {
     let before = cpu_times(cluster)?;
     let report = Run::start(plan.clone())?.join()?.report;
     // Include the store's CPU time for these exchanges.
     wait_all_reported(cluster)?;
     let after = cpu_times(cluster)?;
+
     if !report.passed {
         return Err(Failure::new(ExitKind::CheckFailed, report));
     }
-    let (count, p50_us, p99_us) = metrics(&report);
-    let cpu_us = before
-        .iter()
-        .zip(&after)
-        .map(|((name, a), (_, b))| {
-            let used = b.used.saturating_sub(a.used);
-            (
-                name.clone(),
-                used.as_secs_f64() * 1e6 / as_f64(count.max(1)),
-            )
-        })
-        .collect();
+
+    let (count, waits) = select(&report);
+    let mut cpu_us = BTreeMap::new();
+    for ((name, start), (_, end)) in before.iter().zip(&after) {
+        let used = end.used.saturating_sub(start.used);
+        cpu_us.insert(
+            name.clone(),
+            used.as_secs_f64() * 1e6 / as_f64(count.max(1)),
+        );
+    }
+
     Ok(Measurement {
         per_second: as_f64(count) / report.seconds,
-        p50_us,
-        p99_us,
+        p50_us: waits.p50_us,
+        p99_us: waits.p99_us,
         cpu_us,
     })
 }
@@ -228,6 +234,7 @@ impl fmt::Display for Medians<'_> {
             millis(all(&|p| as_f64(p.p50_us))),
             millis(all(&|p| as_f64(p.p99_us))),
         )?;
+
         let names: Vec<&String> = self
             .measurements
             .first()

@@ -175,6 +175,7 @@ impl Client {
                 leases: SmallVec::new(),
             })
             .collect();
+
         Self {
             duid,
             iaid,
@@ -299,10 +300,12 @@ impl Client {
         if now < self.deadline {
             return Ok(polled);
         }
+
         self.advance(now, &mut polled);
         let Some(kind) = self.phase.message_kind() else {
             return Ok(polled);
         };
+
         let is_retransmission = match self.retry {
             None => {
                 self.send_first(now, kind);
@@ -318,6 +321,7 @@ impl Client {
                 true
             }
         };
+
         self.deadline = self.wake_at();
         self.write(now, kind, behaviour, out)?;
         polled.sent = Some(Transmission {
@@ -335,11 +339,13 @@ impl Client {
         ) {
             return;
         }
+
         for ia in &mut self.associations {
             let before = ia.leases.len();
             ia.leases.retain(|lease| lease.valid_until > now);
             polled.expired += u32::try_from(before - ia.leases.len()).unwrap_or(u32::MAX);
         }
+
         if self.associations.iter().all(|ia| ia.leases.is_empty()) {
             self.start(now);
         } else if self.phase == Phase::Bound {
@@ -361,6 +367,7 @@ impl Client {
         let random = self.rand();
         let [x0, x1, x2, ..] = random.to_be_bytes();
         self.transaction = TransactionId([x0, x1, x2]);
+
         let random = self.rand();
         let (schedule, rand): (Schedule, Rand) = match kind {
             MessageKind::Solicit => (SOLICIT, Rand::above_zero(random)),
@@ -420,6 +427,7 @@ impl Client {
             elapsed_centisecs: self.retry.map_or(0, |retry| retry.elapsed_centisecs(now)),
             rapid_commit: self.phase == Phase::Soliciting && behaviour.rapid_commit,
         };
+
         let ias = self
             .associations
             .iter()

@@ -37,6 +37,7 @@ impl Client {
             Some(retry) if message.transaction_id == self.transaction => retry,
             _ => return self.handle_late(message, promises),
         };
+
         let outcome = self.handle_response(now, behaviour, message, &retry, promises);
         match outcome {
             Ok(handled) => handled,
@@ -56,6 +57,7 @@ impl Client {
         if Some(message.transaction_id) != self.answered_transaction {
             return ResponseOutcome::Unexpected;
         }
+
         let holds = matches!(
             self.phase,
             Phase::Bound | Phase::Renewing | Phase::Rebinding
@@ -94,15 +96,17 @@ impl Client {
         if to_one_server && server != self.server.as_slice() {
             return Err(Fault::ServerId);
         }
+
         let latency = now.saturating_since(retry.first_at());
         let offer = message.kind == ServerMessageKind::Advertise;
-        let rapid =
-            self.phase == Phase::Soliciting && message.rapid_commit && behaviour.rapid_commit;
         let solicits = self.phase == Phase::Soliciting;
+        let rapid = solicits && message.rapid_commit && behaviour.rapid_commit;
+        // Only a Solicit gets an Advertise, and it gets a Reply only with Rapid Commit.
         let is_expected_kind = if offer { solicits } else { !solicits || rapid };
         if !is_expected_kind {
             return Err(Fault::Kind);
         }
+
         let refused = message
             .status
             .map(|status| status.code)
@@ -115,11 +119,13 @@ impl Client {
         if let Some(status) = refused {
             return Ok(self.handle_refusal(now, offer, status));
         }
+
         let verdicts = self.check_ias(message, promises)?;
         if offer {
             if promises.is_empty() {
                 return Ok(self.handle_refusal(now, true, first_refusal(&verdicts)));
             }
+
             // An offer is not a promise.
             promises.clear();
             self.server.clear();
@@ -129,6 +135,7 @@ impl Client {
             self.enter(now, Phase::Requesting);
             return Ok(ResponseOutcome::Offered { latency });
         }
+
         Ok(self.apply_reply(now, behaviour, server, &verdicts, promises, latency))
     }
 
@@ -143,6 +150,7 @@ impl Client {
         if message.ias.iter().any(|ia| !is_ours(ia.kind, ia.iaid)) {
             return Err(Fault::IaUnrequested);
         }
+
         let extends = matches!(self.phase, Phase::Renewing | Phase::Rebinding);
         let mut verdicts = SmallVec::new();
         for ia in &self.associations {
@@ -199,12 +207,14 @@ impl Client {
         if !has_lease && !extends {
             return self.handle_refusal(now, false, first_refusal(verdicts));
         }
+
         self.mark_answered();
         let held_before: SmallVec<[Prefix; 2]> = if extends {
             self.leases().map(|(_, lease)| lease.prefix).collect()
         } else {
             SmallVec::new()
         };
+
         for ia in &mut self.associations {
             ia.leases.clear();
             let is_kind =
@@ -218,6 +228,7 @@ impl Client {
                 valid_until: ends_at(now, promise.valid),
             }));
         }
+
         let mut lost = 0;
         for held in held_before
             .into_iter()
@@ -231,6 +242,7 @@ impl Client {
                 valid: Lifetime::ZERO,
             });
         }
+
         if !has_lease {
             self.start(now);
             return ResponseOutcome::Lost {
@@ -239,6 +251,7 @@ impl Client {
                 latency,
             };
         }
+
         self.server.clear();
         self.server.extend_from_slice(server);
         self.phase = Phase::Bound;
@@ -266,6 +279,7 @@ impl Client {
             .min();
         let (default_t1, default_t2) =
             t1_t2(preferred.unwrap_or(Lifetime::ZERO), Timers::default());
+
         let timer = |times: fn(&IaVerdict) -> u32, default: Lifetime| {
             verdicts
                 .iter()
@@ -274,6 +288,7 @@ impl Client {
                 .min()
                 .map_or(default, Lifetime::from_wire)
         };
+
         self.t2_at = ends_at(now, timer(|verdict| verdict.t2_secs, default_t2));
         let t1_at = match behaviour.renew_after {
             Some(delay) => now + delay,

@@ -112,6 +112,7 @@ pub(super) fn run(command: &DemoCommand) -> Result<Verdict, Failure> {
     let start = Instant::now();
     let dir = WorkDir::create(command)?;
     let (mut cluster, http) = bring_up(dir.path.clone())?;
+
     let servers: Vec<_> = cluster
         .layout()
         .frontends()
@@ -127,18 +128,21 @@ pub(super) fn run(command: &DemoCommand) -> Result<Verdict, Failure> {
             command.newcomers
         ),
     )?;
+
     let total = SCHEDULE[SCHEDULE.len() - 1].0;
     let runs = [
         Run::start(renewing_clients(command, &servers, total))?,
         Run::start(new_clients(command, &servers, total))?,
     ];
     let before = run_schedule(&mut cluster, &runs, total)?;
+
     let outcomes = runs
         .into_iter()
         .map(Run::join)
         .collect::<Result<Vec<_>, _>>()?;
     let after = settle(&mut cluster, &outcomes)?;
     let verdict = Verdict::evaluate(&outcomes, &before, &after, start.elapsed());
+
     if command.keep {
         // Printed first: if printing fails, the cluster must not go on running.
         print_next_steps(&cluster, http)?;
@@ -165,6 +169,7 @@ impl WorkDir {
                 temporary: None,
             });
         }
+
         let temporary = tempfile::Builder::new()
             .prefix("leasehold-demo-")
             .tempdir()
@@ -192,6 +197,7 @@ fn bring_up(dir: PathBuf) -> Result<(LocalCluster, SocketAddrV6), Failure> {
         stores: 3,
         frontends: vec!["fe-a".to_owned(), "fe-b".to_owned()],
     };
+
     let mut cluster = LocalCluster::create(options)?;
     let http = cluster.layout().enable_http().map_err(LocalError::from)?;
     print_line(
@@ -201,12 +207,14 @@ fn bring_up(dir: PathBuf) -> Result<(LocalCluster, SocketAddrV6), Failure> {
             cluster.layout().dir().display()
         ),
     )?;
+
     cluster.start_all()?;
     let leader = cluster.leader()?;
     print_line(
         "store",
         &format!("started 3 nodes with mutual TLS; {leader} is the leader"),
     )?;
+
     let network = cluster.layout().dir().join("network.toml");
     cluster
         .layout()
@@ -272,12 +280,14 @@ fn run_schedule(
     let start = Instant::now();
     let mut committed = Committed::new();
     let mut leader = String::new();
+
     for (at, step) in SCHEDULE {
         while start.elapsed() < at {
             update_progress(&bar, runs, start.elapsed());
             cluster.check_alive()?;
             std::thread::sleep(Duration::from_millis(100));
         }
+
         let line = match step {
             Step::KillFrontend => {
                 committed.extend(active(&cluster.leases()?));
@@ -326,6 +336,7 @@ fn settle(cluster: &mut LocalCluster, outcomes: &[Outcome]) -> Result<Committed,
             .all(|held| latest.get(&held.prefix) == Some(&held.duid));
         Ok(all.then_some(()))
     });
+
     match result {
         Ok(()) | Err(LocalError::Timeout { .. }) => Ok(latest),
         Err(error) => Err(error.into()),
@@ -347,6 +358,7 @@ fn update_progress(bar: &ProgressBar, runs: &[Run], elapsed: Duration) {
     let snapshots: Vec<_> = runs.iter().map(Run::snapshot).collect();
     let sum = |field: fn(&stats::Snapshot) -> u64| snapshots.iter().map(field).sum::<u64>();
     let max = |field: fn(&stats::Snapshot) -> u64| snapshots.iter().map(field).max().unwrap_or(0);
+
     bar.set_position(u64::try_from(elapsed.as_millis()).unwrap_or(u64::MAX));
     bar.set_message(format!(
         "{} leases, {} renewals; current wait: new {} ms, renewal {} ms; max: new {} ms, renewal {} ms",
@@ -368,6 +380,7 @@ fn print_next_steps(cluster: &LocalCluster, http: SocketAddrV6) -> Result<(), Fa
     let program = layout.binary().display();
     let admin = format!("{program} -c {}", layout.profile_file().display());
     let mut lines = vec!["\nThe cluster is still running. Try these commands:".to_owned()];
+
     for action in [
         "status",
         "leases --limit 10",
@@ -393,6 +406,7 @@ fn print_next_steps(cluster: &LocalCluster, http: SocketAddrV6) -> Result<(), Fa
         "    {program} load --relay --link-address {LINK_ADDRESS} {} --clients 1000",
         servers.join(" ")
     ));
+
     let url = format!("https://localhost:{}", http.port());
     lines.push(format!(
         "The console and HTTP API are at {url}. Log in with a token:"
@@ -404,6 +418,7 @@ fn print_next_steps(cluster: &LocalCluster, http: SocketAddrV6) -> Result<(), Fa
         "    curl --cacert {}/ca.pem -H \"Authorization: Bearer $TOKEN\" {url}/v1/pools",
         layout.certificates().display()
     ));
+
     lines.push(format!(
         "Logs are in {}/*.log. To stop the cluster and delete its files, run:",
         layout.dir().display()

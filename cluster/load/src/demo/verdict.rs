@@ -61,6 +61,7 @@ impl Verdict {
                 verdict.committed_lost.push(prefix.to_string());
             }
         }
+
         let mut owners: BTreeMap<Prefix, &FinalLease> = BTreeMap::new();
         for run in runs {
             let report = &run.report;
@@ -78,6 +79,7 @@ impl Verdict {
             verdict.assigned_twice += report.double_promises;
             verdict.invalid_responses += report.wrong_answers.values().sum::<u64>();
             verdict.expired_or_withdrawn += report.leases_expired + report.leases_lost;
+
             for held in &run.held {
                 // Each run finds double promises among its own clients. This finds those between the two runs.
                 if owners
@@ -87,22 +89,9 @@ impl Verdict {
                     verdict.assigned_twice += 1;
                 }
                 if after.get(&held.prefix) != Some(&held.duid) {
-                    let of_client = |(_, duid): &(&Prefix, &Vec<u8>)| **duid == held.duid;
-                    let instead: Vec<String> = after
-                        .iter()
-                        .filter(of_client)
-                        .map(|(prefix, _)| prefix.to_string())
-                        .collect();
-                    let duid: String = held.duid.iter().map(|byte| format!("{byte:02x}")).collect();
-                    let has = if instead.is_empty() {
-                        "nothing".to_owned()
-                    } else {
-                        instead.join(", ")
-                    };
-                    verdict.promised_not_in_store.push(format!(
-                        "{} held by client {duid} (the store has {has} for this client)",
-                        held.prefix
-                    ));
+                    verdict
+                        .promised_not_in_store
+                        .push(describe_missing(held, after));
                 }
             }
         }
@@ -119,6 +108,26 @@ impl Verdict {
             && self.invalid_responses == 0
             && self.expired_or_withdrawn == 0
     }
+}
+
+/// Describes a client's lease that the store lacks, and what the store has instead.
+fn describe_missing(held: &FinalLease, store: &Committed) -> String {
+    let instead: Vec<String> = store
+        .iter()
+        .filter(|(_, duid)| **duid == held.duid)
+        .map(|(prefix, _)| prefix.to_string())
+        .collect();
+    let has = if instead.is_empty() {
+        "nothing".to_owned()
+    } else {
+        instead.join(", ")
+    };
+
+    let duid: String = held.duid.iter().map(|byte| format!("{byte:02x}")).collect();
+    format!(
+        "{} held by client {duid} (the store has {has} for this client)",
+        held.prefix
+    )
 }
 
 /// Whether the client holds other addresses (or prefixes), and not this one.
@@ -169,6 +178,7 @@ impl fmt::Display for Verdict {
             ("invalid responses", self.invalid_responses.to_string()),
             ("total time", format!("{:.1} s", self.elapsed.as_secs_f64())),
         ];
+
         writeln!(
             f,
             "Result: {}",
@@ -177,6 +187,7 @@ impl fmt::Display for Verdict {
         for (label, value) in rows {
             writeln!(f, "  {label:<44}{value:>10}")?;
         }
+
         for (how, prefixes) in [
             ("lost", &self.committed_lost),
             ("missing from the store", &self.promised_not_in_store),

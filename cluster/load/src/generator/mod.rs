@@ -58,6 +58,13 @@ enum Stage {
     Finished,
 }
 
+/// How long clients have been waiting for a response.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Waits {
+    pub(crate) new_lease: Duration,
+    pub(crate) renewal: Duration,
+}
+
 /// All clients of a run.
 #[derive(Debug)]
 pub(crate) struct Generator {
@@ -67,10 +74,12 @@ pub(crate) struct Generator {
     pub(crate) started: LocalTime,
     /// The end of the measurement period.
     pub(crate) ended: LocalTime,
-    /// Exchanges and new leases completed by `ended`.
-    pub(crate) done_in_time: (u64, u64),
-    /// The longest outstanding waits at `ended`, for a new lease and for a renewal.
-    pub(crate) still_waiting: (Duration, Duration),
+    /// Exchanges completed by `ended`.
+    pub(crate) exchanges_in_time: u64,
+    /// New leases obtained by `ended`.
+    pub(crate) leases_in_time: u64,
+    /// The longest outstanding waits at `ended`.
+    pub(crate) still_waiting: Waits,
     paths: Vec<ReplyPath>,
     /// Each client's timer deadline, or `NEVER`.
     scheduled: Vec<LocalTime>,
@@ -109,6 +118,7 @@ impl Generator {
                 )
             })
             .collect();
+
         Self {
             paths: plan.target.paths(),
             scheduled: vec![LocalTime::NEVER; plan.clients as usize],
@@ -118,8 +128,9 @@ impl Generator {
             stats: Stats::new(),
             started: LocalTime::ZERO,
             ended: LocalTime::ZERO,
-            done_in_time: (0, 0),
-            still_waiting: (Duration::ZERO, Duration::ZERO),
+            exchanges_in_time: 0,
+            leases_in_time: 0,
+            still_waiting: Waits::default(),
             interval: plan.rate_per_sec.map(interval),
             in_flight_max: plan.in_flight,
             in_flight: 0,
@@ -156,12 +167,14 @@ impl Generator {
         let index = number as usize;
         let before = self.clients[index].phase();
         let outcome = change(self);
+
         let client = &self.clients[index];
         let after = client.phase();
         self.in_flight =
             self.in_flight + u32::from(after.is_waiting()) - u32::from(before.is_waiting());
         self.bound =
             self.bound + u32::from(after == Phase::Bound) - u32::from(before == Phase::Bound);
+
         if before != after
             && let Some(since) = client.waiting_since()
         {
@@ -181,6 +194,7 @@ impl Generator {
         let is_needless = matches!(self.stage, Stage::Running { until } if at > until)
             && self.clients[number as usize].phase() == Phase::Bound;
         let at = if is_needless { LocalTime::NEVER } else { at };
+
         let before = std::mem::replace(&mut self.scheduled[number as usize], at);
         if before != at {
             self.timers.remove(&(before, number));
@@ -209,6 +223,7 @@ impl Generator {
             polled
         });
         self.stats.expired += u64::from(polled.expired);
+
         let Some(sent) = polled.sent else { return };
         if sent.is_retransmission {
             *self
@@ -221,6 +236,7 @@ impl Generator {
                 path.source = None;
             }
         }
+
         for path in &self.paths {
             self.stats.sent += 1;
             out.push(&self.message, *path);
@@ -258,6 +274,7 @@ impl Generator {
                 .map_or(CATCH_UP_MAX, |avalanche| avalanche.window);
             self.next_start = self.next_start.max(now - catch_up_max.max(interval));
         }
+
         while out.len() < SENT_PER_TICK_MAX && self.can_start(now) {
             let Some(number) = self.ready.pop_front() else {
                 break;
@@ -265,6 +282,7 @@ impl Generator {
             if let Some(interval) = self.interval {
                 self.next_start = self.next_start + interval;
             }
+
             match (self.clients[number as usize].phase(), self.stage) {
                 (Phase::Bound, Stage::Running { .. }) if self.avalanche.is_some() => {
                     self.start_returning(now, number, out);
@@ -350,29 +368,7 @@ impl Generator {
             Stage::Running { until }
                 if now >= until || self.stop_requested() || self.is_avalanche_complete() =>
             {
-                self.ended = now;
-                self.done_in_time = (
-                    self.stats.exchanges_done(),
-                    self.stats.new_lease.histogram.len(),
-                );
-                self.still_waiting = self.longest_waits(now);
-                self.stage = Stage::Draining {
-                    until: now + self.plan.grace,
-                };
-                self.next_start = self.next_start.min(now);
-                self.ready.clear();
-                if self.plan.release_at_end || self.plan.cycle {
-                    // Clients that get no lease stay in flight, so raise the limit by their number.
-                    self.in_flight_max = self
-                        .in_flight_max
-                        .map(|max| max.saturating_add(self.in_flight));
-                    let bound = self
-                        .clients
-                        .iter()
-                        .zip(0..)
-                        .filter(|(client, _)| client.phase() == Phase::Bound);
-                    self.ready = bound.map(|(_, number)| number).collect();
-                }
+                self.start_draining(now);
             }
             Stage::Draining { until } if now >= until || self.is_idle() => {
                 self.stage = Stage::Finished;
@@ -380,6 +376,33 @@ impl Generator {
                 self.waker.stop();
             }
             _ => {}
+        }
+    }
+
+    /// Ends the measurement period, and queues the clients that release their leases.
+    fn start_draining(&mut self, now: LocalTime) {
+        self.ended = now;
+        self.exchanges_in_time = self.stats.exchanges_done();
+        self.leases_in_time = self.stats.new_lease.histogram.len();
+        self.still_waiting = self.longest_waits(now);
+
+        self.stage = Stage::Draining {
+            until: now + self.plan.grace,
+        };
+        self.next_start = self.next_start.min(now);
+        self.ready.clear();
+
+        if self.plan.release_at_end || self.plan.cycle {
+            // Clients that get no lease stay in flight, so raise the limit by their number.
+            self.in_flight_max = self
+                .in_flight_max
+                .map(|max| max.saturating_add(self.in_flight));
+            let bound = self
+                .clients
+                .iter()
+                .zip(0..)
+                .filter(|(client, _)| client.phase() == Phase::Bound);
+            self.ready = bound.map(|(_, number)| number).collect();
         }
     }
 
@@ -402,6 +425,7 @@ impl Generator {
         let Some(avalanche) = self.plan.avalanche else {
             return;
         };
+
         // A client that could not get a lease beforehand counts as new.
         let cohort = |(client, number): (&Client, ClientNumber)| match client.phase() {
             Phase::Bound => avalanche.cohort(number),
@@ -409,40 +433,33 @@ impl Generator {
         };
         let cohorts = self.clients.iter().zip(0..).map(cohort).collect();
         self.avalanche = Some(AvalancheTally::new(now, cohorts));
+
         self.ready = Avalanche::order(self.plan.clients, self.plan.seed).into();
         self.interval = Some(interval(avalanche.rate_per_sec(self.plan.clients)));
         self.in_flight_max = None;
         self.stats = Stats::new();
         self.progress.shares.reset();
-        (self.started, self.next_start) = (now, now);
+
+        self.started = now;
+        self.next_start = now;
         self.stage = Stage::Running {
             until: now + self.plan.duration,
         };
     }
 
-    /// The longest current waits, for a new lease and for a renewal.
-    fn longest_waits(&mut self, now: LocalTime) -> (Duration, Duration) {
-        let clients = &self.clients;
-        let longest = |queue: &mut VecDeque<(LocalTime, ClientNumber)>, is_new: bool| {
-            // Each entry is removed only once, so this is cheap on average.
-            while let Some((since, number)) = queue.front() {
-                let client = &clients[*number as usize];
-                let renews = matches!(client.phase(), Phase::Renewing | Phase::Rebinding);
-                if client.waiting_since() == Some(*since) && renews != is_new {
-                    return now.saturating_since(*since);
-                }
-                queue.pop_front();
-            }
-            Duration::ZERO
-        };
-        (
-            longest(&mut self.waiting_new, true),
-            longest(&mut self.waiting_renewal, false),
-        )
+    /// The longest current waits.
+    fn longest_waits(&mut self, now: LocalTime) -> Waits {
+        let renews = |phase: Phase| matches!(phase, Phase::Renewing | Phase::Rebinding);
+        Waits {
+            new_lease: longest_wait(now, &mut self.waiting_new, &self.clients, |phase| {
+                !renews(phase)
+            }),
+            renewal: longest_wait(now, &mut self.waiting_renewal, &self.clients, renews),
+        }
     }
 
     fn publish_progress(&mut self, now: LocalTime) {
-        let (waiting_new, waiting_renewal) = self.longest_waits(now);
+        let waits = self.longest_waits(now);
         let stats = &self.stats;
         let done = |exchange: Exchange| stats.exchanges[exchange as usize].histogram.len();
         let ms = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
@@ -451,6 +468,7 @@ impl Generator {
         } else {
             now
         };
+
         self.progress.show(&Snapshot {
             elapsed_ms: ms(end.saturating_since(self.started)),
             exchanges: stats.exchanges_done(),
@@ -460,10 +478,10 @@ impl Generator {
             retransmissions: stats.retransmissions.values().sum(),
             clients_bound: self.bound.into(),
             clients_waiting: self.in_flight.into(),
-            waiting_new_lease_ms: ms(waiting_new),
-            waiting_renewal_ms: ms(waiting_renewal),
-            longest_new_lease_ms: ms(stats.new_lease.longest.max(waiting_new)),
-            longest_renewal_ms: ms(stats.renewal.longest.max(waiting_renewal)),
+            waiting_new_lease_ms: ms(waits.new_lease),
+            waiting_renewal_ms: ms(waits.renewal),
+            longest_new_lease_ms: ms(stats.new_lease.longest.max(waits.new_lease)),
+            longest_renewal_ms: ms(stats.renewal.longest.max(waits.renewal)),
             leases_lost: stats.lost,
             leases_expired: stats.expired,
             refusals: stats.refused.values().sum(),
@@ -471,6 +489,24 @@ impl Generator {
             double_promises: stats.duplicates,
         });
     }
+}
+
+/// How long the first client in `queue` that still waits in a matching phase has waited. Removes the entries before it.
+fn longest_wait(
+    now: LocalTime,
+    queue: &mut VecDeque<(LocalTime, ClientNumber)>,
+    clients: &[Client],
+    is_matching: impl Fn(Phase) -> bool,
+) -> Duration {
+    // Each entry is removed only once, so this is cheap on average.
+    while let Some((since, number)) = queue.front() {
+        let client = &clients[*number as usize];
+        if client.waiting_since() == Some(*since) && is_matching(client.phase()) {
+            return now.saturating_since(*since);
+        }
+        queue.pop_front();
+    }
+    Duration::ZERO
 }
 
 fn interval(rate_per_sec: f64) -> Duration {
@@ -489,6 +525,7 @@ impl PacketHandler for Generator {
             path.source = Some(packet.destination)
                 .filter(|local| !local.is_unicast_link_local() && !local.is_multicast());
         }
+
         self.handle_response(now, packet.bytes, packet.source, out);
     }
 
@@ -506,11 +543,14 @@ impl PacketHandler for Generator {
     fn next_deadline(&self) -> Option<LocalTime> {
         let timer = self.timers.first().map_or(LocalTime::NEVER, |(at, _)| *at);
         let below_limit = self.in_flight_max.is_none_or(|max| self.in_flight < max);
-        let start = match (self.ready.is_empty() || !below_limit, self.interval) {
-            (true, _) => LocalTime::NEVER,
-            (false, None) => LocalTime::ZERO,
-            (false, Some(_)) => self.next_start,
+        let start = if self.ready.is_empty() || !below_limit {
+            LocalTime::NEVER
+        } else if self.interval.is_some() {
+            self.next_start
+        } else {
+            LocalTime::ZERO
         };
+
         let stage = match self.stage {
             Stage::NotStarted => LocalTime::ZERO,
             Stage::WarmingUp { until }

@@ -30,12 +30,14 @@ impl Generator {
         let Ok(message) = ServerMessage::decode(unwrapped.payload) else {
             return self.stats.discard("malformed");
         };
+
         let addressee = message
             .client_id
             .and_then(|duid| ClientDuid::client_of(self.plan.run_number(), duid));
         let Some(number) = addressee.filter(|number| *number < self.plan.clients) else {
             return self.stats.discard("unknown_client");
         };
+
         if !unwrapped.header_matches || unwrapped.client.is_some_and(|client| client != number) {
             return self.record_fault(number, Fault::RelayHeader);
         }
@@ -44,6 +46,7 @@ impl Generator {
         {
             return self.record_fault(number, Fault::DecoderMismatch);
         }
+
         let mut promises = std::mem::take(&mut self.promises);
         let outcome = self.update_client(number, |this| {
             this.clients[number as usize].handle(now, &this.plan.behaviour, &message, &mut promises)
@@ -54,6 +57,7 @@ impl Generator {
         ) {
             self.progress.shares.count(source);
         }
+
         self.check_promises(now, number, &promises);
         self.promises = promises;
         self.record_outcome(now, number, outcome, out);
@@ -108,6 +112,7 @@ impl Generator {
                     MessageKind::Renew | MessageKind::Rebind => self.stats.renewal.record(waited),
                     _ => self.stats.new_lease.record(waited),
                 }
+
                 if self.plan.cycle
                     || self.plan.release_at_end && matches!(self.stage, Stage::Draining { .. })
                 {

@@ -75,6 +75,7 @@ impl Layout {
             .iter()
             .map(|name| Ok((name.clone(), free_address()?)))
             .collect::<Result<_, LayoutError>>()?;
+
         let files = NodeFiles {
             cluster: CLUSTER,
             stores,
@@ -88,6 +89,7 @@ impl Layout {
             files,
             frontends,
         };
+
         layout.write_certificates()?;
         for (name, address) in &layout.files.stores {
             layout.write(
@@ -204,6 +206,7 @@ impl Layout {
             .frontends
             .iter()
             .map(|(name, _)| (Role::Frontend, name.as_str()));
+
         for (role, name) in stores.chain(frontends).chain([(Role::Admin, "admin")]) {
             ca.issue_for_hosts(
                 role,

@@ -102,6 +102,7 @@ impl LocalCluster {
             .iter()
             .map(|(name, _)| member(name, "frontend"));
         let members = stores.chain(frontends).collect();
+
         let profile = AdminProfile::load(&layout.profile_file()).map_err(LayoutError::from)?;
         let security = profile.security.open().map_err(LayoutError::from)?;
         let access = StoreAccess::new(profile.store, security);
@@ -113,6 +114,7 @@ impl LocalCluster {
                 name: "runtime".to_owned(),
                 source,
             })?;
+
         Ok(Self {
             layout,
             members,
@@ -167,6 +169,7 @@ impl LocalCluster {
         if member.child.is_some() {
             return Ok(());
         }
+
         let failed = |source| LocalError::Process {
             name: name.to_owned(),
             source,
@@ -176,6 +179,7 @@ impl LocalCluster {
             .append(true)
             .open(&member.log)
             .map_err(failed)?;
+
         let child = Command::new(&member.program)
             .args(&member.arguments)
             .args(arguments)
@@ -237,6 +241,7 @@ impl LocalCluster {
             name: name.to_owned(),
             source,
         };
+
         let started = Instant::now();
         while started.elapsed() < timeout {
             if let Some(status) = child.try_wait().map_err(failed)? {
@@ -244,6 +249,7 @@ impl LocalCluster {
             }
             std::thread::sleep(POLL_INTERVAL);
         }
+
         child.kill().map_err(failed)?;
         child.wait().map_err(failed)?;
         Err(LocalError::Timeout {
@@ -291,7 +297,8 @@ impl LocalCluster {
             })?;
             if let Some(status) = status {
                 member.child = None;
-                let (name, log) = (member.name.clone(), member.log.clone());
+                let name = member.name.clone();
+                let log = member.log.clone();
                 let tail = tail(&log);
                 return Err(LocalError::Exited {
                     name,

@@ -52,6 +52,7 @@ impl NodeFiles {
                 listen.port()
             );
         }
+
         // Clusters on one machine would otherwise share the default lock file.
         text += &format!(
             "store = [{}]\nlock_file = \"{name}.lock\"\n{keys}",

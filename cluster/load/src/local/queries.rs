@@ -50,6 +50,7 @@ impl LocalCluster {
                 Ok(None) => "not ready".to_owned(),
                 Err(message) => message,
             };
+
             self.check_alive()?;
             if started.elapsed() > timeout {
                 return Err(LocalError::Timeout {
@@ -58,6 +59,7 @@ impl LocalCluster {
                     last,
                 });
             }
+
             // Back off, because polling adds load to the cluster.
             std::thread::sleep((started.elapsed() / 2).clamp(POLL_INTERVAL, 15 * POLL_INTERVAL));
         }
@@ -158,14 +160,9 @@ impl LocalCluster {
             let missing: Vec<&str> = names
                 .iter()
                 .filter(|name| {
-                    let is_serving = |f: &&v1::FrontendInfo| {
-                        f.name == **name
-                            && f.current
-                            && f.live
-                            && f.ranges_granted > 0
-                            && f.network_version > 0
-                    };
-                    known.iter().find(is_serving).is_none()
+                    !known
+                        .iter()
+                        .any(|info| info.name == **name && is_serving(info))
                 })
                 .copied()
                 .collect();
@@ -176,4 +173,8 @@ impl LocalCluster {
             }
         })
     }
+}
+
+fn is_serving(frontend: &v1::FrontendInfo) -> bool {
+    frontend.current && frontend.live && frontend.ranges_granted > 0 && frontend.network_version > 0
 }
