@@ -128,8 +128,11 @@ impl Engine {
 
     /// Answers, holds or discards a datagram, and counts the outcome.
     pub fn handle(&mut self, now: LocalTime, packet: &Packet<'_>, replies: &mut dyn ReplySink) {
+        // Messages that were discarded because of their origin are remembered, so that operators
+        // can see the relay.
         let origin_discards = self.counters.origin_discards();
         self.handler(now, replies).handle(packet);
+
         if self.counters.origin_discards() != origin_discards
             && let Some(network) = self.leases.network()
         {
@@ -157,12 +160,14 @@ impl Engine {
         if let FromStore::UnservedSearch(search) = &message {
             return self.exchange.unserved.start_search(search);
         }
+
         let mut notifications = std::mem::take(&mut self.notifications);
         if let FromStore::Traces(filters) = &message {
             self.set_traces(filters.clone());
         }
         self.leases.apply(now, message, &mut notifications);
         self.update_reachability(now);
+
         let mut failbacks = notifications
             .iter()
             .filter(|item| self.is_failback(item))
@@ -171,6 +176,7 @@ impl Engine {
             let was_down = failbacks.any(|item| matches!(item, Notification::Liveness { .. }));
             self.leases.session_mut().start_failback(now, was_down);
         }
+
         for item in &notifications {
             match item {
                 Notification::CaughtUp => self.handler(now, replies).on_caught_up(),
@@ -195,13 +201,9 @@ impl Engine {
                     self.handler(now, replies).on_status_change(frontend, None);
                 }
                 Notification::Links { frontend, down, up } => {
-                    match if frontend == self.leases.session().frontend() {
-                        up
-                    } else {
-                        down
-                    }
-                    .as_slice()
-                    {
+                    let is_own = frontend == self.leases.session().frontend();
+                    let gained = if is_own { up } else { down };
+                    match gained.as_slice() {
                         [] => {}
                         [link] => self
                             .handler(now, replies)
@@ -238,6 +240,7 @@ impl Engine {
                 _ => {}
             }
         }
+
         self.notifications = notifications;
     }
 
@@ -315,11 +318,13 @@ impl Engine {
     pub fn drain(&mut self, now: LocalTime, out: &mut Vec<ToStore>) {
         let earlier = out.len();
         self.leases.drain(now, out);
+
         for message in out.iter_mut().skip(earlier) {
             if let ToStore::Heartbeat(heartbeat) = message {
                 heartbeat.links = self.exchange.take_link_reports();
             }
         }
+
         self.exchange
             .drain_queries(now, self.leases.session().is_connected(), out);
         self.trace.drain(out);

@@ -55,48 +55,55 @@ impl UnservedInterface {
 
 /// Interfaces whose link is not in `network`, in node file order.
 pub(super) fn unserved(network: &Network, interfaces: &[Interface]) -> Vec<UnservedInterface> {
-    let names = || network.links.iter().map(|link| link.name.as_str());
-    let check = |interface: &Interface| {
-        let link = interface
-            .link
-            .clone()
-            .filter(|link| network.link_named(link).is_none())?;
-        let suggestion = if link == Interface::ANY_LINK {
-            None
-        } else {
-            nearest(&link, names()).map(str::to_owned)
-        };
-        Some(UnservedInterface {
-            interface: interface.name.clone(),
-            link,
-            suggestion,
-        })
+    interfaces
+        .iter()
+        .filter_map(|interface| check_link(network, interface))
+        .collect()
+}
+
+/// Returns `None` if the interface names no link, or one that is configured.
+fn check_link(network: &Network, interface: &Interface) -> Option<UnservedInterface> {
+    let link = interface
+        .link
+        .clone()
+        .filter(|link| network.link_named(link).is_none())?;
+
+    let suggestion = if link == Interface::ANY_LINK {
+        None
+    } else {
+        let names = network.links.iter().map(|link| link.name.as_str());
+        nearest(&link, names).map(str::to_owned)
     };
-    interfaces.iter().filter_map(check).collect()
+    Some(UnservedInterface {
+        interface: interface.name.clone(),
+        link,
+        suggestion,
+    })
 }
 
 /// Interfaces on which clients can pose as a relay, and so obtain and release leases on any link. They accept both
 /// clients and relays, and the network file's relay list is empty or covers client addresses.
 pub(super) fn open_to_clients(network: &Network, interfaces: &[Interface]) -> Vec<String> {
-    let open = |interface: &&Interface| {
-        let link = interface
-            .link
-            .as_deref()
-            .and_then(|name| network.link_named(name));
-        let covers_clients = |relays: &Prefix| {
-            relays.ip().is_unicast_link_local()
-                || link
-                    .is_some_and(|link| link.prefixes.iter().any(|prefix| prefix.overlaps(*relays)))
-        };
-        interface.relays
-            && interface.link.is_some()
-            && (network.relays.is_empty() || network.relays.iter().any(covers_clients))
-    };
     interfaces
         .iter()
-        .filter(open)
+        .filter(|interface| is_open_to_clients(network, interface))
         .map(|interface| interface.name.clone())
         .collect()
+}
+
+fn is_open_to_clients(network: &Network, interface: &Interface) -> bool {
+    let link = interface
+        .link
+        .as_deref()
+        .and_then(|name| network.link_named(name));
+    let covers_clients = |relays: &Prefix| {
+        relays.ip().is_unicast_link_local()
+            || link.is_some_and(|link| link.prefixes.iter().any(|prefix| prefix.overlaps(*relays)))
+    };
+
+    interface.relays
+        && interface.link.is_some()
+        && (network.relays.is_empty() || network.relays.iter().any(covers_clients))
 }
 
 pub(super) fn relay_spoofing_warning(interface: &str) -> String {

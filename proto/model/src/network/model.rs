@@ -162,12 +162,14 @@ impl Network {
             pools,
         }) = self.unexpanded.clone()
         {
+            // The expansion appended one relationship for each shard.
             wire.relationships.truncate(
                 wire.relationships
                     .len()
                     .saturating_sub(auto.shards as usize),
             );
-            (wire.auto, wire.pools) = (Some(auto), pools);
+            wire.auto = Some(auto);
+            wire.pools = pools;
         }
         wire
     }
@@ -309,10 +311,12 @@ impl Indexes {
         let mut on_link: Vec<_> = on_link.collect();
         on_link.sort_unstable();
         on_link.dedup_by(|(inner, _), (outer, _)| outer.contains(*inner));
+
         let mut pools_by_link: BTreeMap<LinkId, Vec<usize>> = BTreeMap::new();
         for (at, pool) in pools.iter().enumerate() {
             pools_by_link.entry(pool.link).or_default().push(at);
         }
+
         Self {
             links: index_by(links, |link| link.id),
             link_names: index_by(links, |link| link.name.clone()),
@@ -327,9 +331,10 @@ impl Indexes {
 
     /// The first address and position of each pool that starts at or before an address, in order.
     pub(super) fn pools_starting_up_to(&self, address: u128) -> &[(u128, usize)] {
-        &self.pool_starts[..self
+        let end = self
             .pool_starts
-            .partition_point(|(start, _)| *start <= address)]
+            .partition_point(|(start, _)| *start <= address);
+        &self.pool_starts[..end]
     }
 
     pub(super) fn add_hosts(&mut self, hosts: &[Arc<Host>]) {
@@ -342,6 +347,7 @@ impl Indexes {
                 .or_default()
                 .push(Arc::clone(host));
         }
+
         self.host_names = index_by(hosts, |host| host.name.clone());
         self.host_keys = hosts
             .iter()

@@ -50,6 +50,7 @@ impl OwnNetwork {
             .filter(|relationship| relationship.has_partner(me));
         let partnered: BTreeSet<RelationshipId> =
             partnered.map(|relationship| relationship.id).collect();
+
         for position in network.pool_positions() {
             let pool = &network.pools[position];
             if partnered.contains(&pool.relationship) {
@@ -58,6 +59,7 @@ impl OwnNetwork {
                 own.extend_interval = own.extend_interval.min(pool.autonomy / EXTEND_DIVISOR);
             }
         }
+
         let overrides = network
             .classes
             .iter()
@@ -65,6 +67,7 @@ impl OwnNetwork {
         own.class_limits = overrides
             .map(|overrides| Limits::default().with(Some(overrides)))
             .collect();
+
         own.serves_without_pools = own.positions.is_empty()
             && !partnered.is_empty()
             && network

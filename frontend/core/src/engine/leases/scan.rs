@@ -75,6 +75,7 @@ impl Samples {
             Some((at, _)) if now.saturating_since(*at) < SAMPLE_INTERVAL => return,
             _ => {}
         }
+
         self.0.push_back((now, created));
         if self.0.len() > SAMPLES_MAX {
             self.0.pop_front();
@@ -111,11 +112,16 @@ impl Scanner {
         if self.at.is_none() && now < self.next_pass {
             return (0..0, false);
         }
-        let from = self.at.unwrap_or_else(|| {
-            self.next_pass = now + PASS_INTERVAL;
-            self.partial.clear();
-            0
-        });
+
+        let from = match self.at {
+            Some(at) => at,
+            None => {
+                self.next_pass = now + PASS_INTERVAL;
+                self.partial.clear();
+                0
+            }
+        };
+
         let to = from.saturating_add(RECORDS_PER_CALL).min(records.end());
         let active = (from..to)
             .filter_map(|at| records.get(at))
@@ -125,6 +131,7 @@ impl Scanner {
             sums.active += 1;
             sums.max_acked_until = sums.max_acked_until.max(record.acked_until());
         }
+
         if to < records.end() {
             self.at = Some(to);
             return (from..to, true);
@@ -147,9 +154,12 @@ impl Scanner {
                 ..Self::default()
             };
         }
-        let (ranges, version) = (table.ranges(), table.network().version());
+
+        let ranges = table.ranges();
+        let version = table.network().version();
         if now >= self.next_sample || version != self.sampled_version {
-            (self.next_sample, self.sampled_version) = (now + SAMPLE_INTERVAL, version);
+            self.next_sample = now + SAMPLE_INTERVAL;
+            self.sampled_version = version;
             self.samples.retain(|id, _| ranges.pool(*id).is_some());
             for (id, pool) in ranges.pools() {
                 self.samples
@@ -158,6 +168,7 @@ impl Scanner {
                     .record(now, pool.demand.created_total());
             }
         }
+
         self.pass(now, table.records())
     }
 
@@ -175,6 +186,7 @@ impl Scanner {
         if self.epoch != session.epoch() {
             return None;
         }
+
         let totals = self.totals.as_ref()?;
         let sums = totals.get(&pool).copied().unwrap_or_default();
         let cluster_now = session.cluster_time_at_most(now);

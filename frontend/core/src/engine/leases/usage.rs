@@ -45,6 +45,7 @@ pub(super) fn usage_of(
 ) -> Option<PoolUsage> {
     let retry_at = table.ranges().pool(pool)?.demand.not_before();
     let retry_in = retry_at.map_or(Duration::ZERO, |at| at.saturating_since(now));
+
     let pool = table.network().pool(pool)?;
     let last = pool.geometry.last_slot();
     if last >= EXACT_COUNT_MAX {
@@ -58,6 +59,7 @@ pub(super) fn usage_of(
             retry_in,
         });
     }
+
     let on_link = table
         .network()
         .network()?
@@ -65,21 +67,25 @@ pub(super) fn usage_of(
         .map_or(&[][..], |link| &link.prefixes);
     let special = SpecialAddresses::of(pool, on_link);
     let slots = (0..=last).map(|slot| pool.geometry.prefix_at(slot));
-    let (mut taken, mut ended, mut size) = (0, 0, 0);
-    for prefix in slots.filter(|prefix| !special.contains(*prefix)) {
-        size += 1;
-        taken += u64::from(!table.records().is_free(prefix));
-        ended += u64::from(
-            table
-                .records()
-                .of(prefix)
-                .is_some_and(|record| record.state().awaits_freeing()),
-        );
-    }
-    Some(PoolUsage {
-        taken,
-        ended,
-        size,
+
+    let mut usage = PoolUsage {
+        taken: 0,
+        ended: 0,
+        size: 0,
         retry_in,
-    })
+    };
+    for prefix in slots.filter(|prefix| !special.contains(*prefix)) {
+        usage.size += 1;
+        if !table.records().is_free(prefix) {
+            usage.taken += 1;
+        }
+        if table
+            .records()
+            .of(prefix)
+            .is_some_and(|record| record.state().awaits_freeing())
+        {
+            usage.ended += 1;
+        }
+    }
+    Some(usage)
 }

@@ -39,6 +39,7 @@ impl LinkPools {
     pub(crate) fn push(&mut self, pool: &Pool, audience: Audience) {
         let excludes = pool.exclude.is_some();
         self.has_excluding |= excludes;
+
         let entry = Entry {
             id: pool.id,
             name: configured_name(&pool.name).into(),
@@ -48,11 +49,11 @@ impl LinkPools {
             excludes,
             renew_only: pool.renew_only,
         };
+
         match pool.kind {
-            IaKind::Na => &mut self.addresses,
-            IaKind::Pd => &mut self.prefixes,
+            IaKind::Na => self.addresses.push(entry),
+            IaKind::Pd => self.prefixes.push(entry),
         }
-        .push(entry);
     }
 
     /// The pools available to a client of these classes. `supports_exclude` is called only if a pool uses Prefix
@@ -109,6 +110,7 @@ impl<'a> OpenPools<'a> {
             .map(|name| name == configured_name(&pool.name))
     }
 
+    /// The pools of one kind that assign new leases to the client.
     fn of(self, kind: IaKind) -> impl Iterator<Item = &'a Entry> {
         self.all(kind)
             .iter()
@@ -163,6 +165,7 @@ impl<'a> OpenPools<'a> {
         };
         let candidates = self.of(IaKind::Pd).filter(|entry| entry.length <= wanted);
         let mut lengths = candidates.fold(0, |lengths, entry| lengths | bit(entry.length));
+
         std::iter::from_fn(move || {
             let length = u8::try_from(lengths.checked_ilog2()? + 1).ok()?;
             lengths &= !bit(length);
@@ -193,6 +196,7 @@ impl<'a> OpenPools<'a> {
             }
             _ => order.extend(self.of(kind).map(|entry| entry.id)),
         }
+
         if let Some(at) = first.and_then(|first| order.iter().position(|id| *id == first)) {
             order[..=at].rotate_right(1);
         }

@@ -32,6 +32,7 @@ const IMPORTANT: [u16; 9] = [
 /// One option, ready to be sent.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Entry {
+    /// The option code, and the enterprise number of a vendor option.
     key: (u16, u32),
     data: Vec<u8>,
     forced: bool,
@@ -164,6 +165,7 @@ impl ScopedOptions {
             &network.options
         };
         let link_options = |link: &Link| link.options.inherit(inherited, merge);
+
         let pools = network
             .pools
             .iter()
@@ -183,6 +185,7 @@ impl ScopedOptions {
                 },
             ))
         });
+
         Self {
             pools: pools.collect(),
             classes: network
@@ -219,6 +222,7 @@ impl ScopedOptions {
                 resolved.push((*set).clone());
                 continue;
             };
+
             let mut scope = Options {
                 values: options.values.clone(),
                 ..Options::NONE
@@ -227,12 +231,15 @@ impl ScopedOptions {
             for (option, expression) in options.computed.iter().zip(expressions) {
                 let path = option.path.unwrap_or_default();
                 let code = u16::try_from(path.code).unwrap_or_default();
+
+                // Skip the evaluation if the result cannot affect the response.
                 let is_overridden =
                     path.enterprise.is_none() && resolved.iter().any(|above| above.has_code(code));
                 let is_sent = oro.contains(code) || sets.iter().any(|set| set.forces(code));
-                if !is_sent || is_overridden && !option.forced {
+                if !is_sent || (is_overridden && !option.forced) {
                     continue;
                 }
+
                 let result = expression.as_ref().and_then(&evaluate);
                 if result.as_ref().is_some_and(Vec::is_empty) {
                     unset.push(path);
@@ -250,6 +257,7 @@ impl ScopedOptions {
                     unset.push(path);
                 }
             }
+
             resolved.push(OptionSet::of(&Options { unset, ..scope }));
         }
         resolved
@@ -276,6 +284,7 @@ impl ScopedOptions {
         for class in classes.iter().filter_map(|at| self.classes.get(*at)) {
             sets.push(class);
         }
+
         if self.has_pool_options() {
             let mut pool_options: SmallVec<[&PoolOptions; 4]> =
                 pools().iter().filter_map(|id| self.pools.get(id)).collect();
@@ -289,9 +298,11 @@ impl ScopedOptions {
                 sets.push(merged);
                 return sets;
             }
+
             pool_options.sort_unstable_by_key(|pool| pool.position);
             sets.extend(pool_options.into_iter().map(|pool| &pool.own));
         }
+
         sets.extend(self.links.get(link.0));
         sets.extend(&self.global);
         sets
@@ -314,9 +325,11 @@ pub(crate) fn for_each_selected<'s, E>(
         }
         return Ok(());
     }
+
     let mut chosen: SmallVec<[&'s Entry; 16]> = SmallVec::new();
     for (at, set) in sets.iter().enumerate() {
-        let (above, below) = (&sets[..at], &sets[at + 1..]);
+        let above = &sets[..at];
+        let below = &sets[at + 1..];
         let wanted = set.entries.iter().filter(|entry| {
             (is_wanted(entry) || is_forced(below, entry.key))
                 && !above
@@ -332,6 +345,8 @@ pub(crate) fn for_each_selected<'s, E>(
             send(key.0, data)?;
             continue;
         }
+
+        // Vendor options may inherit sub-options, starting from the scope of lowest precedence.
         let merged = sets.iter().rev().fold(None, |inherited, set| {
             inherit_data(
                 key,
@@ -348,7 +363,7 @@ pub(crate) fn for_each_selected<'s, E>(
     Ok(())
 }
 
-/// Whether these scopes pass on a forced value.
+/// Whether one of these scopes forces the option, and no scope before it has unset the option.
 fn is_forced(sets: &[&OptionSet], key: (u16, u32)) -> bool {
     let mut reached = sets
         .iter()

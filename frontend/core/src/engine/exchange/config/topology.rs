@@ -44,29 +44,8 @@ pub(crate) struct Topology {
 impl Topology {
     /// Builds the index for one frontend.
     pub(crate) fn new(network: Arc<Network>, frontend: &FrontendId) -> Self {
-        let mut links: Vec<SmallVec<[ServerPools; 1]>> =
-            network.links.iter().map(|_| SmallVec::new()).collect();
-        for (r, relationship) in network.relationships.iter().enumerate() {
-            let relationship_at = RelationshipAt(r);
-            for pool in relationship.pools.iter().filter_map(|id| network.pool(*id)) {
-                let Some(served) = network.link_position(pool.link).map(|l| &mut links[l]) else {
-                    continue;
-                };
-                if served
-                    .last()
-                    .is_none_or(|last| last.relationship != relationship_at)
-                {
-                    served.push(ServerPools {
-                        relationship: relationship_at,
-                        pools: LinkPools::default(),
-                    });
-                }
-                if let Some(last) = served.last_mut() {
-                    last.pools
-                        .push(pool, Audience::new(&network, &pool.classes));
-                }
-            }
-        }
+        let links = pools_by_link(&network);
+
         let own: Vec<RelationshipAt> = (0..network.relationships.len())
             .filter(|r| network.relationships[*r].has_partner(frontend))
             .map(RelationshipAt)
@@ -77,6 +56,7 @@ impl Topology {
             .map(|r| BucketKey::of_server(r.server_duid.as_bytes()))
             .collect();
         let options = ScopedOptions::new(&network);
+
         let restricted = network.pools.iter().filter(|pool| !pool.classes.is_empty());
         let pool_audiences = restricted
             .map(|pool| (pool.id, Audience::new(&network, &pool.classes)))
@@ -86,6 +66,7 @@ impl Topology {
             .iter()
             .map(|link| Audience::new(&network, &link.classes))
             .collect();
+
         Self {
             classes: ClassIndex::new(&network),
             has_caches: network.pools.iter().any(|pool| pool.cache_permille > 0),
@@ -160,6 +141,7 @@ impl Topology {
                 && field_matches(&selector.remote_id, level.remote_id)
                 && field_matches(&selector.subscriber_id, level.subscriber_id)
         };
+
         self.network
             .links
             .iter()
@@ -222,6 +204,37 @@ impl Topology {
             .find(|served| served.relationship == relationship);
         served.map_or(&self.no_pools, |served| &served.pools)
     }
+}
+
+/// For each link, the relationships that have pools there, with those pools.
+fn pools_by_link(network: &Network) -> Vec<SmallVec<[ServerPools; 1]>> {
+    let mut links: Vec<SmallVec<[ServerPools; 1]>> =
+        network.links.iter().map(|_| SmallVec::new()).collect();
+
+    for (position, relationship) in network.relationships.iter().enumerate() {
+        let relationship_at = RelationshipAt(position);
+        for pool in relationship.pools.iter().filter_map(|id| network.pool(*id)) {
+            let Some(link) = network.link_position(pool.link) else {
+                continue;
+            };
+
+            // Relationships are visited in order, so only the link's last entry can be for this one.
+            let served = &mut links[link];
+            if served
+                .last()
+                .is_none_or(|last| last.relationship != relationship_at)
+            {
+                served.push(ServerPools {
+                    relationship: relationship_at,
+                    pools: LinkPools::default(),
+                });
+            }
+            if let Some(last) = served.last_mut() {
+                last.pools.push(pool, Audience::new(network, &pool.classes));
+            }
+        }
+    }
+    links
 }
 
 /// The link and the logical server to which a message belongs.

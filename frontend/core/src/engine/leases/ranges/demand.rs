@@ -83,7 +83,9 @@ impl Scale {
 #[derive(Debug)]
 pub(in crate::engine::leases) struct Demand {
     scale: Scale,
+    /// The batch that carries the unanswered request.
     outstanding: Option<UpdateSeq>,
+    /// A range was granted since the last request.
     granted_since: bool,
     /// The store answered the last request without a grant, and none has come since.
     was_refused: bool,
@@ -103,6 +105,7 @@ pub(in crate::engine::leases) struct Demand {
     missed: Cell<u64>,
     granted_at: Option<LocalTime>,
     return_not_before: LocalTime,
+    /// The start of the current rate window, and the new leases in that window and the one before it.
     window_start: LocalTime,
     created: u64,
     created_before: u64,
@@ -243,6 +246,7 @@ impl Demand {
         self.first_request().saturating_mul(self.scale.range_slots)
     }
 
+    /// The number of free slots below which more ranges are requested.
     fn low_water(&self, now: LocalTime, stock: Stock) -> u64 {
         let floor = if self.scale.scarce {
             self.first_request_slots() / 4
@@ -268,6 +272,7 @@ impl Demand {
         if self.outstanding.is_some() {
             return None;
         }
+
         let slots = self
             .reserve
             .due(now, stock.free.saturating_add(stock.unscanned))?;
@@ -287,6 +292,7 @@ impl Demand {
         if self.hinted.borrow().is_due() {
             return Some(Urgency::ClientWaiting);
         }
+
         if self.due(now, stock).is_some() {
             return Some(if self.missed.get() > 0 {
                 Urgency::ClientWaiting
@@ -294,6 +300,7 @@ impl Demand {
                 Urgency::RunningLow
             });
         }
+
         self.due_for_reserve(now, stock).map(|_| Urgency::Reserve)
     }
 
@@ -310,6 +317,7 @@ impl Demand {
         if self.outstanding.is_some() || now < self.not_before || self.paused.get() {
             return None;
         }
+
         if stock.ranges > 0 && !self.starved.get() {
             // In a scarce pool, request the partner's ranges only when a client needs one. Otherwise the partners
             // would pass ranges back and forth, and a client could arrive during the delay between requests.
@@ -324,6 +332,7 @@ impl Demand {
                 return None;
             }
         }
+
         let wanted = match (stock.ranges, self.scale.scarce) {
             (0, _) => self.first_request(),
             (_, true) => {
@@ -346,6 +355,7 @@ impl Demand {
         if !self.scale.scarce || now < self.return_not_before || self.outstanding.is_some() {
             return 0;
         }
+
         let low = self.low_water(now, stock).saturating_mul(HIGH_WATER_FACTOR);
         let high = low.saturating_add(self.first_request_slots());
         if self.reserve.is_configured() {
@@ -357,6 +367,7 @@ impl Demand {
                 0
             };
         }
+
         let is_quiet = now >= self.active_at.get() + IDLE_AFTER;
         if is_quiet {
             stock.free.saturating_sub(high)

@@ -28,6 +28,8 @@ impl FreeMap {
         loop {
             let words = bits.div_ceil(64).max(1);
             let mut level = vec![if all_free { u64::MAX } else { 0 }; words];
+
+            // The unused bits of the last word must not look like free slots.
             let spare = words * 64 - bits;
             if all_free && let Some(last) = level.last_mut() {
                 *last = u64::MAX
@@ -77,6 +79,7 @@ impl FreeMap {
         if slot >= self.len() || self.is_free(slot) == free {
             return false;
         }
+
         let mut at = slot;
         let lower = self.lower.iter_mut().map(Vec::as_mut_slice);
         for level in lower.chain([std::slice::from_mut(&mut self.top)]) {
@@ -93,6 +96,7 @@ impl FreeMap {
             }
             at /= 64;
         }
+
         if free {
             self.free += 1;
         } else {
@@ -106,6 +110,7 @@ impl FreeMap {
         if len <= self.len() {
             return;
         }
+
         let mut larger = Self::new(len.next_power_of_two(), false);
         let mut at = 0;
         while let Some(slot) = self.first_from(at) {
@@ -122,6 +127,8 @@ impl FreeMap {
 
     /// The first free slot at or after `start`.
     pub(super) fn first_from(&self, start: usize) -> Option<usize> {
+        // Climb until a word has a set bit at or after the position, then follow the lowest set
+        // bits back down.
         let mut at = start;
         for height in 0..=self.lower.len() {
             let word = at / 64;

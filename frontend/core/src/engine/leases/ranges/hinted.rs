@@ -52,12 +52,15 @@ impl HintedRanges {
         if self.requested.contains_key(&range_index) {
             return self.is_waiting;
         }
+
         if now >= self.refilled_at + REFILL_INTERVAL {
-            (self.budget, self.refilled_at) = ((self.budget + 1).min(BUDGET), now);
+            self.budget = (self.budget + 1).min(BUDGET);
+            self.refilled_at = now;
         }
         if self.budget == 0 || ranges > RANGES_MAX {
             return false;
         }
+
         self.budget -= 1;
         self.queued.insert(range_index);
         true
@@ -78,6 +81,7 @@ impl HintedRanges {
         if !self.is_due() {
             return BTreeSet::new();
         }
+
         self.is_waiting = true;
         let due = std::mem::take(&mut self.queued);
         self.requested

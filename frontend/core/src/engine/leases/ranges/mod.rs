@@ -106,6 +106,7 @@ impl Ranges {
         if info.is_owned_by(me) {
             return Owner::Me;
         }
+
         match &info.frontend {
             // A range being returned may get a new owner before this session sees the event.
             _ if info.is_returning() => Owner::Nobody,
@@ -200,31 +201,38 @@ impl Ranges {
             unconfirmed: false,
         };
         let mine = info.is_owned_by(me);
+
         if info.owner.is_none() && !info.closed {
             self.infos.remove(&record.range);
         } else {
             self.infos.insert(record.range, info);
         }
+
         self.to_check.get_mut().insert(record.range.pool);
         self.next_return_check = LocalTime::ZERO;
         if loaded {
             self.outdated.insert(record.range.pool);
         }
+
         let Some(pool) = self.pools.get_mut(&record.range.pool) else {
             return false;
         };
         if !mine {
             pool.remove(record.range.index);
+
+            // Another session's range has become free, so a request may succeed now.
             if record.owner.is_none() && !is_own_return {
                 pool.demand.resume();
             }
             return false;
         }
+
         let new = pool.add(record.range.index, record.fresh, loaded);
         pool.suspend(record.range.index, false);
         if record.replaced {
             pool.mark_replaced(record.range.index);
         }
+
         if new {
             pool.demand.on_grant(now);
             self.to_scan.insert(record.range.pool);
@@ -304,6 +312,7 @@ impl Ranges {
     pub(super) fn scan(&mut self, vacancy: &dyn Fn(Prefix) -> Vacancy) {
         self.removed
             .truncate(self.removed.len().saturating_sub(POOLS_FREED_MAX));
+
         let mut budget = SCAN_BUDGET;
         while budget > 0
             && let Some(id) = self.to_scan.pop_first()
@@ -311,6 +320,7 @@ impl Ranges {
             let Some(pool) = self.pools.get_mut(&id) else {
                 continue;
             };
+
             budget = pool.scan(budget, vacancy);
             if budget == 0 {
                 self.to_scan.insert(id);
@@ -422,7 +432,8 @@ impl Ranges {
             info.returning = None;
             // A closed range cannot be returned. It keeps its owner until that session has fully expired (R6).
             if !info.closed {
-                (info.owner, info.frontend) = (Epoch::NONE, None);
+                info.owner = Epoch::NONE;
+                info.frontend = None;
             }
             self.infos.insert(range, info);
         }

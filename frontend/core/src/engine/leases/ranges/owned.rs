@@ -119,6 +119,7 @@ impl OwnedRange {
         } else {
             Slots::Sparse { taken: 0 }
         };
+
         let readiness = match (fresh, loaded) {
             (true, _) => Readiness::Ready,
             (false, true) => Readiness::Scanning(0),
@@ -128,6 +129,7 @@ impl OwnedRange {
             Slots::Dense(map, _) => u32::try_from(map.free()).ok()?,
             Slots::Sparse { .. } => 0,
         };
+
         Some(Self {
             first,
             last,
@@ -286,6 +288,7 @@ impl OwnedRange {
         let Some(offset) = kept.pop().filter(|offset| kept.contains(*offset)) else {
             return;
         };
+
         let slot = self.first + offset as u64;
         match vacancy(geometry.prefix_at(slot)).kept_until(affinity) {
             Some(until) if until > now => kept.keep(offset, until),
@@ -308,6 +311,7 @@ impl OwnedRange {
         if slot < self.first || slot > self.last {
             return;
         }
+
         let offset = slot - self.first;
         match &mut self.slots {
             Slots::Dense(map, kept) => {
@@ -340,6 +344,7 @@ impl OwnedRange {
         if slot < self.first || slot > self.last {
             return false;
         }
+
         let offset = slot - self.first;
         self.is_ready()
             && match &self.slots {
@@ -363,12 +368,14 @@ impl OwnedRange {
         if !self.is_ready() {
             return None;
         }
+
         match &self.slots {
             Slots::Dense(map, kept) => {
                 let next_from = |at| match kind {
                     SlotKind::Common => map.next_from(at),
                     SlotKind::Kept => kept.as_ref()?.next_from(at),
                 };
+
                 let len = map.len();
                 let mut at = usize::try_from(start % len as u64).unwrap_or(0);
                 for _ in 0..DENSE_TRIES {

@@ -49,8 +49,10 @@ pub(in crate::engine::leases) struct PoolRanges {
     special: SpecialAddresses,
     in_order: bool,
     affinity: Duration,
+    /// The position in `owned` of each range, by range index.
     by_index: BTreeMap<u64, usize>,
     owned: Vec<Option<OwnedRange>>,
+    /// Unused positions in `owned`.
     vacant: Vec<usize>,
     /// Positions in `owned` of ranges with generally available slots.
     common: RangesWithRoom,
@@ -126,7 +128,10 @@ impl PoolRanges {
         if self.geometry.last_slot() == u64::MAX {
             return true;
         }
-        let (mut slots, mut free, mut unscanned) = (0, 0, 0);
+
+        let mut slots = 0;
+        let mut free = 0;
+        let mut unscanned = 0;
         for range in self.owned.iter().flatten() {
             slots += range.size_in_stock();
             free += range.free();
@@ -165,21 +170,25 @@ impl PoolRanges {
         f: impl FnOnce(&mut OwnedRange, &Geometry, &SpecialAddresses) -> R,
     ) -> Option<R> {
         let range = self.owned.get_mut(position)?.as_mut()?;
-        let (before, due_before) = (range.free(), range.next_due());
+        let free_before = range.free();
+        let due_before = range.next_due();
         let others_unscanned = self.unscanned.saturating_sub(range.unscanned());
         let others_slots = self.slots.saturating_sub(range.size_in_stock());
+
         let result = f(range, &self.geometry, &self.special);
         self.slots = others_slots.saturating_add(range.size_in_stock());
         self.unscanned = others_unscanned.saturating_add(range.unscanned());
         self.free = self
             .free
-            .saturating_sub(before)
+            .saturating_sub(free_before)
             .saturating_add(range.free());
+
         let range_index = self.geometry.range_index_of(range.first());
         self.common
             .set(position, range_index, range.room(SlotKind::Common) > 0);
         self.kept
             .set(position, range_index, range.room(SlotKind::Kept) > 0);
+
         let due = range.next_due();
         if due != due_before {
             if let Some(at) = due_before {
@@ -198,6 +207,7 @@ impl PoolRanges {
         }
     }
 
+    /// Adds a granted range. Returns false if it is already owned, or lies past the end of the pool.
     pub(super) fn add(&mut self, range_index: u64, fresh: bool, loaded: bool) -> bool {
         if self.by_index.contains_key(&range_index) {
             return false;
@@ -207,6 +217,7 @@ impl PoolRanges {
         else {
             return false;
         };
+
         let position = self.vacant.pop().unwrap_or_else(|| {
             // Doubling would leave a third unused in each of thousands of pools.
             if self.owned.len() == self.owned.capacity() {
@@ -217,11 +228,13 @@ impl PoolRanges {
         });
         self.common.grow(position + 1);
         self.kept.grow(position + 1);
+
         self.slots = self.slots.saturating_add(range.size());
         self.unscanned = self.unscanned.saturating_add(range.unscanned());
         self.free = self.free.saturating_add(range.free());
         self.common
             .set(position, range_index, range.room(SlotKind::Common) > 0);
+
         self.owned[position] = Some(range);
         self.by_index.insert(range_index, position);
         true
@@ -311,13 +324,16 @@ impl PoolRanges {
     ) -> Option<Prefix> {
         match kind {
             SlotKind::Common => self.pick_in(now, &self.common, kind, start_at, check),
-            SlotKind::Kept => self
-                .pick_in(now, &self.kept, kind, start_at, check)
-                .or_else(|| {
-                    // Ranges without maps do not count their kept slots, so `kept` does not list them.
-                    let is_probed = self.geometry.range_bits() > DENSE_BITS_MAX;
-                    is_probed.then(|| self.pick_in(now, &self.common, kind, start_at, check))?
-                }),
+            SlotKind::Kept => {
+                let found = self.pick_in(now, &self.kept, kind, start_at, check);
+
+                // Ranges without maps do not count their kept slots, so `kept` does not list them.
+                let is_probed = self.geometry.range_bits() > DENSE_BITS_MAX;
+                if found.is_none() && is_probed {
+                    return self.pick_in(now, &self.common, kind, start_at, check);
+                }
+                found
+            }
         }
     }
 
@@ -339,6 +355,7 @@ impl PoolRanges {
                 }
                 _ => candidates.next_from(at)?,
             };
+
             let start = if in_order { 0 } else { start_at.client };
             let range = self.owned.get(position)?.as_ref()?;
             if let Some(prefix) = range.pick(&self.geometry, &self.special, kind, start, check) {
@@ -350,6 +367,7 @@ impl PoolRanges {
         None
     }
 
+    /// Where the search starts: at the preferred range if it has enough room, otherwise at a hashed position.
     fn first_position(&self, kind: SlotKind, start_at: SearchStart) -> usize {
         if let Some((index, offers)) = start_at.preferred
             && !start_at.has_declined
@@ -393,11 +411,9 @@ impl PoolRanges {
         vacancy: &dyn Fn(Prefix) -> Vacancy,
     ) -> u32 {
         let affinity = self.affinity;
-        while let Some((_, position)) = self
-            .due
-            .first()
-            .copied()
-            .filter(|(at, _)| *at <= now && budget > 0)
+        while budget > 0
+            && let Some(&(at, position)) = self.due.first()
+            && at <= now
         {
             self.change(position, |range, geometry, _| {
                 range.release_next(geometry, affinity, now, vacancy)

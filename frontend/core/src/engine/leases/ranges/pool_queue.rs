@@ -29,6 +29,7 @@ impl<K: Copy + Ord> PoolQueue<K> {
         if before == key {
             return;
         }
+
         if let Some(before) = before {
             self.in_order.remove(&(before, pool));
         }

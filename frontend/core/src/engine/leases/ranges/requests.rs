@@ -31,13 +31,16 @@ impl Ranges {
         in_flight: usize,
     ) -> Vec<RangeRequest> {
         self.check_demand(now);
-        let (mut requests, mut requested) = (Vec::new(), 0);
+
+        let mut requests = Vec::new();
+        let mut requested = 0;
         while requested < RANGES_PER_BATCH
             && let Some(id) = self.due.pop_up_to(lowest_admitted(in_flight))
         {
             let Some(pool) = self.pools.get_mut(&id) else {
                 continue;
             };
+
             for range_index in pool.demand.hinted.get_mut().take_due(now) {
                 requests.push(RangeRequest {
                     index: Some(range_index),
@@ -45,6 +48,7 @@ impl Ranges {
                 });
                 requested += 1;
             }
+
             let stock = pool.stock();
             if let Some(ranges) = pool.demand.due(now, stock) {
                 pool.demand.on_request(batch);
@@ -70,17 +74,18 @@ impl Ranges {
     /// Queues each pool whose demand may have changed, for now or for its retry time.
     fn check_demand(&mut self, now: LocalTime) {
         self.refresh_supply();
+
         let to_check = self.to_check.get_mut();
         while let Some(id) = self.retries.pop_up_to(now) {
             to_check.insert(id);
         }
+
         while let Some(id) = to_check.pop_first() {
-            let (urgency, retry_at) = match self.pools.get(&id) {
-                Some(pool) => match pool.demand.urgency(now, pool.stock()) {
-                    Some(urgency) => (Some(urgency), None),
-                    None => (None, pool.demand.retry_at(now, pool.stock())),
-                },
-                None => (None, None),
+            let pool = self.pools.get(&id);
+            let urgency = pool.and_then(|pool| pool.demand.urgency(now, pool.stock()));
+            let retry_at = match pool {
+                Some(pool) if urgency.is_none() => pool.demand.retry_at(now, pool.stock()),
+                _ => None,
             };
             self.due.set(id, urgency);
             self.retries.set(id, retry_at);

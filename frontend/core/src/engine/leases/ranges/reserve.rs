@@ -66,13 +66,15 @@ impl Reserve {
         {
             return None;
         }
+
         // This amount leaves the store with as many free slots as this session.
         let even = (self.supply.ungranted - free) / 2;
         Some(even.min(target - free))
     }
 
     pub(super) fn on_request(&mut self) {
-        (self.is_requested, self.is_granted) = (true, false);
+        self.is_requested = true;
+        self.is_granted = false;
     }
 
     pub(super) fn on_grant(&mut self) {

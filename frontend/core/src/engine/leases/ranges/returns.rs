@@ -49,6 +49,7 @@ impl PoolRanges {
             })
             .filter(|spare| spare.free > 0)
             .collect();
+
         spares
             .sort_by_key(|s| std::cmp::Reverse((!s.has_offer, s.is_empty, s.free, s.range_index)));
         spares
@@ -68,6 +69,7 @@ impl PoolRanges {
                 _ => Vec::new(),
             };
         }
+
         let keep = self.free() / 2;
         let mut left = self.free();
         let mut returned = Vec::new();
@@ -109,6 +111,9 @@ impl Ranges {
             let request = self.pools.get(id).and_then(|pool| pool.return_request);
             request.is_some_and(|request| now < request.until)
         });
+
+        // Each check continues where the last one stopped, so that its cost does not grow with the
+        // number of pools.
         let mut found = self.asked_to_return.clone();
         let mut pools = self.pools.range(self.idle_cursor..);
         for (id, pool) in pools.by_ref().take(POOLS_PER_CHECK) {
@@ -135,6 +140,7 @@ impl Ranges {
             let Some(pool) = self.pools.get_mut(&id) else {
                 continue;
             };
+
             let request = pool.return_request.filter(|request| now < request.until);
             let idle = pool.demand.idle(now, pool.stock());
             let spares = pool.spares(now, id, busy);
@@ -142,6 +148,7 @@ impl Ranges {
                 Some(request) => pool.for_partner(now, request, &spares),
                 None => idle_ranges(&spares, idle),
             };
+
             match request {
                 Some(_) if indexes.is_empty() => {}
                 Some(_) => {
@@ -154,6 +161,7 @@ impl Ranges {
                         .schedule_idle_check(now, !indexes.is_empty(), has_offers);
                 }
             }
+
             chosen.extend(indexes.into_iter().map(|range_index| RangeId {
                 pool: id,
                 index: range_index,

@@ -38,7 +38,9 @@ impl SpecialAddresses {
         if pool.kind == IaKind::Pd {
             return special;
         }
-        let (first, last) = (pool.geometry.first_bits(), pool.geometry.last_bits());
+
+        let first = pool.geometry.first_bits();
+        let last = pool.geometry.last_bits();
         for prefix in on_link
             .iter()
             .filter(|p| p.bits() <= last && first <= p.last_bits())
@@ -49,6 +51,7 @@ impl SpecialAddresses {
                 special.anycast.push(prefix.bits());
             }
         }
+
         special.anycast.sort_unstable();
         special
     }
@@ -58,12 +61,13 @@ impl SpecialAddresses {
         if self.kind == IaKind::Pd {
             return false;
         }
+
         // The mask leaves 64 bits, so this never fails.
         let iid = u64::try_from(prefix.bits() & IID).unwrap_or(0);
         self.anycast.binary_search(&prefix.bits()).is_ok()
-            || RESERVED
+            || (RESERVED
                 .iter()
                 .any(|(first, last)| (*first..=*last).contains(&iid))
-                && !self.small.iter().any(|small| small.contains(prefix))
+                && !self.small.iter().any(|small| small.contains(prefix)))
     }
 }

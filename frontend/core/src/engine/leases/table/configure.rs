@@ -21,6 +21,7 @@ impl LeaseTable {
     ) {
         let own = OwnNetwork::new(Arc::clone(network), session.frontend());
         let before = std::mem::replace(&mut self.network, own);
+
         self.records.count_ports(self.network.all_limits());
         self.records.identify_by_lines(&network.links);
         self.ranges.configure(
@@ -28,6 +29,7 @@ impl LeaseTable {
             session.epoch(),
             session.is_loaded(),
         );
+
         if !session.is_loaded() {
             self.drop_stale_joined_leases(session, before.own_relationships());
         }
@@ -51,6 +53,7 @@ impl LeaseTable {
         if joined.is_empty() {
             return;
         }
+
         let mut dropped_any = false;
         for at in 0..self.records.end() {
             let in_joined_pool = self
@@ -62,6 +65,7 @@ impl LeaseTable {
                 dropped_any = true;
             }
         }
+
         if dropped_any {
             session.mark_incomplete();
         }
@@ -73,13 +77,15 @@ impl LeaseTable {
     /// lease, and the store resends it if it still exists.
     fn move_all_to_successors(&mut self, before: &OwnNetwork) {
         for at in 0..self.records.end() {
-            let Some((pool, is_synced)) = self.records.get(at).map(|r| (r.pool(), r.is_synced()))
-            else {
+            let Some(record) = self.records.get(at) else {
                 continue;
             };
+            let pool = record.pool();
+            let is_synced = record.is_synced();
             let Some(successor) = self.successor_of(at) else {
                 continue;
             };
+
             match before.pool(pool) {
                 Some(old) => {
                     self.records.set_pool(at, successor);
@@ -122,6 +128,7 @@ impl LeaseTable {
         if self.network.pool_contains(record.pool(), prefix) {
             return None;
         }
+
         let binding = self.records.binding_of(at)?;
         let successor = self.network.pool_of(prefix)?;
         ((successor.kind, successor.link) == (binding.kind, binding.link)).then_some(successor.id)
