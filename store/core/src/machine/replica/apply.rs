@@ -18,7 +18,7 @@ use crate::machine::rules::ranges::{grants, ownership};
 use crate::machine::rules::recovery::{handover, holds, old_promises, unconfirmed};
 use crate::machine::rules::sessions::{opening, predecessor, termination};
 use crate::machine::rules::{changes, held, reconfigure};
-use crate::machine::tables::RowKey;
+use crate::machine::tables::{Cluster, RowKey};
 use leasehold_model::session::{BatchOutcome, SessionBatch, StoreEvent};
 use leasehold_proto::lease::{Lease, LeaseState};
 use leasehold_proto::sabotage::{Mechanism, is_off};
@@ -61,19 +61,20 @@ impl Machine {
             "log index {index} applied after {}",
             self.cluster.applied
         );
+
         // Restored leases are not new, so they cause no events.
         let has_hooks = !self.hooks.by_id.is_empty() && self.cluster.identity.is_some();
         self.activity.changes = (with_changes || has_hooks).then(Vec::new);
-        self.activity.requested =
-            (has_hooks && batch.format >= FORMAT_REQUEST_EVENTS).then(Default::default);
+        self.activity.requested = (has_hooks && has_request_events(batch)).then(Default::default);
         let reported_before = held::all_reported_until(&self.cluster, &self.sessions);
         let network_before = self.cluster.network.clone();
+
         self.cluster.applied = index;
         self.cluster.entropy = batch.entropy;
         if !self.is_rolled_back() {
             self.cluster.time = self.cluster.time.max(batch.stamp);
         }
-        if batch.format >= FORMAT_RECOVERY {
+        if records_wall_clock(batch) {
             self.cluster.unix_ms = batch.unix_ms;
         }
         if self.cluster.format != batch.format {
@@ -82,12 +83,14 @@ impl Machine {
         if self.cluster.successor_since_unix_ms == Some(0) {
             self.cluster.successor_since_unix_ms = Some(batch.unix_ms);
         }
+
         let mut out = Applied::default();
         for command in &batch.commands {
             let outcome = self.dispatch(command, networks, &mut out);
             handover::record_edit(&mut self.cluster, &outcome);
             out.outcomes.push(outcome);
         }
+
         if margins::lower_margins(
             &mut self.cluster,
             &self.sessions,
@@ -108,6 +111,7 @@ impl Machine {
             !out.events.is_empty() || !batch.commands.is_empty(),
             &mut out,
         );
+
         let leases = self.leases.take_changed();
         held::collect_held_changes(
             &self.cluster,
@@ -118,26 +122,27 @@ impl Machine {
             reported_before,
             &mut out,
         );
+
         for change in &out.held {
             self.name_writer().sync(change);
         }
         let released = std::mem::take(&mut self.hosts.released_hostnames);
         self.name_writer()
             .sync_hosts(released, network_before.as_ref(), &out.events);
+
         let changes = self.activity.changes.take().unwrap_or_default();
         if has_hooks {
             let requested = self.activity.requested.take().unwrap_or_default();
             self.queue_hook_events(&out.held, &changes, &requested);
         }
+
         self.take_changed_rows(&leases, &mut out);
         self.activity.count_violations(&out.violations);
         (out, changes)
     }
 
     fn change_format(&mut self, format: u32) {
-        if self.cluster.format < FORMAT_POOL_WAITS
-            && format >= FORMAT_POOL_WAITS
-            && self.old_promises_may_hold()
+        if !self.has_waits_per_pool() && format >= FORMAT_POOL_WAITS && self.old_promises_may_hold()
         {
             // The wait stays as long as it was, but random ranges must know where prefixes were delegated.
             holds::cover_pools(
@@ -147,6 +152,7 @@ impl Machine {
                 holds::Origin::Known,
             );
         }
+
         self.cluster.format = format;
         // Lease migration between pools depends on the format, so successor pools are prepared when it changes.
         if self.cluster.format >= FORMAT_LEASES_FOLLOW {
@@ -287,6 +293,7 @@ impl Machine {
         {
             return Outcome::JournalRefused;
         }
+
         if let Some(session) = self.sessions.get_mut(batch.epoch) {
             session.journal_accepted = true;
         }
@@ -299,25 +306,29 @@ impl Machine {
         let Some(session) = self.sessions.get(&epoch) else {
             return Outcome::UnknownSession;
         };
-        let (applied, is_terminated) = (session.applied_sequence, session.is_terminated());
-        if batch.sequence <= applied && !is_off(Mechanism::Idempotence) {
+
+        let applied = session.applied_sequence;
+        let is_terminated = session.is_terminated();
+        if is_repeated(batch, applied) {
             return Outcome::BatchRepeated { applied };
         }
         if batch.sequence > applied.next() {
             return Outcome::BatchOutOfOrder { applied };
         }
+
         if let Some(session) = self.sessions.get_mut(epoch) {
             session.applied_sequence = applied.max(batch.sequence);
-            if self.cluster.format >= FORMAT_JOURNAL {
+            if supports_journals(&self.cluster) {
                 session.applied_nonce = batch.nonce;
                 if let Some(version) = &mut session.working_set_version {
                     *version = batch.working_set_version.max(*version);
                 }
             }
-            if session.superseded_by.is_some() && self.cluster.format >= FORMAT_BOUNDED_WAITS {
+            if session.superseded_by.is_some() && evicts_sessions(&self.cluster) {
                 session.last_batch_at = self.cluster.time;
             }
         }
+
         let joins_late = applied == UpdateSeq(0) && is_terminated;
         if is_terminated {
             // A fully expired session's updates are refused (R4). Reclaim its ranges first, so that it cannot return
@@ -329,6 +340,7 @@ impl Machine {
             // From now on it counts as a session that may have extended leases that ended.
             self.session_writer().rescan_for_session(epoch);
         }
+
         let refused = update::apply_updates(&mut self.lease_writer(), epoch, batch, out);
         if let Some(part) = &batch.handover {
             self.apply_handover(epoch, part, out);
@@ -338,10 +350,12 @@ impl Machine {
         fixed_leases::apply_fixed(&mut self.host_writer(), epoch, &batch.fixed, out);
         self.registrar()
             .apply_updates(epoch, &batch.registrations, out);
+
         // R6: a terminated session's ranges are closed, or about to be.
         if !is_terminated {
             ownership::free_returned(&self.pools, &mut self.ranges, epoch, &batch.returned, out);
         }
+
         // Extend using the autonomy from before this batch, which may acknowledge a shorter one.
         let extended = self.session_writer().extend(epoch);
         self.session_writer().acknowledge_events(epoch, batch);
@@ -349,9 +363,10 @@ impl Machine {
             self.session_writer().close(epoch, out);
         }
         grants::grant_requested(&mut self.range_allocator(), epoch, &batch.requests, out);
+
         let outcome = BatchOutcome {
             sequence: batch.sequence,
-            decides_lines: self.cluster.format >= FORMAT_SUBSCRIBERS,
+            decides_lines: decides_lines(&self.cluster),
             unseen: old_promises::unseen(&self.cluster, &self.pools),
             stamp: self.cluster.time,
             extended,
@@ -362,37 +377,40 @@ impl Machine {
     }
 
     fn import_leases(&mut self, import: &v1::ImportLeases, out: &mut Applied) -> Outcome {
-        let import_one = |raw| {
+        let results = import.leases.iter().map(|raw| {
             let action = self.import_checker().check(raw, import.replace);
             let result = import_result(&action);
-            match action {
-                Ok(Import::Record(lease)) => self.put_imported(lease, out),
-                Ok(Import::Fixed(lease, _)) => {
-                    let displaced = self
-                        .leases
-                        .get(&lease.prefix)
-                        .filter(|old| old.binding.duid != lease.binding.duid);
-                    if let Some(ended) =
-                        displaced.and_then(|old| import::expired_record(&self.cluster, &old))
-                    {
-                        self.put_imported(ended, out);
-                    }
-                    fixed_leases::import_fixed(&mut self.host_writer(), lease, out);
-                }
-                Ok(Import::WithoutHost(lease, is_by_line)) => fixed_leases::import_without_host(
-                    &mut self.host_writer(),
-                    lease,
-                    is_by_line,
-                    out,
-                ),
-                Ok(Import::EndOfFixed(prefix)) => {
-                    fixed_leases::end_imported_fixed(&mut self.host_writer(), prefix, out)
-                }
-                Ok(Import::Nothing(_)) | Err(_) => {}
+            if let Ok(action) = action {
+                self.apply_import(action, out);
             }
             result
-        };
-        Outcome::Imported(import.leases.iter().map(import_one).collect())
+        });
+        Outcome::Imported(results.collect())
+    }
+
+    fn apply_import(&mut self, action: Import, out: &mut Applied) {
+        match action {
+            Import::Record(lease) => self.put_imported(lease, out),
+            Import::Fixed { lease, .. } => {
+                let displaced = self
+                    .leases
+                    .get(&lease.prefix)
+                    .filter(|old| old.binding.duid != lease.binding.duid);
+                if let Some(ended) =
+                    displaced.and_then(|old| import::expired_record(&self.cluster, &old))
+                {
+                    self.put_imported(ended, out);
+                }
+                fixed_leases::import_fixed(&mut self.host_writer(), lease, out);
+            }
+            Import::WithoutHost { lease, is_by_line } => {
+                fixed_leases::import_without_host(&mut self.host_writer(), lease, is_by_line, out);
+            }
+            Import::EndOfFixed(prefix) => {
+                fixed_leases::end_imported_fixed(&mut self.host_writer(), prefix, out);
+            }
+            Import::Nothing(_) => {}
+        }
     }
 
     fn put_imported(&mut self, lease: Lease, out: &mut Applied) {
@@ -402,6 +420,7 @@ impl Machine {
                 StoreEvent::Lease(Arc::new(lease.clone())),
             );
         }
+
         let is_displaced = |old: &Arc<Lease>| old.binding != lease.binding;
         if let Some(old) = self.leases.get(&lease.prefix).filter(is_displaced) {
             let ended = Lease {
@@ -418,6 +437,7 @@ impl Machine {
                 &Arc::new(ended),
             );
         }
+
         if lease.state != LeaseState::Expired {
             fixed_leases::wait_for_imported(&mut self.host_writer(), &lease, out);
         }
@@ -438,4 +458,30 @@ impl Machine {
         }
         outcome
     }
+}
+
+/// Whether a session's batch was applied before. `applied` is the last one that was.
+fn is_repeated(batch: &SessionBatch, applied: UpdateSeq) -> bool {
+    batch.sequence <= applied && !is_off(Mechanism::Idempotence)
+}
+
+fn has_request_events(batch: &CommandBatch) -> bool {
+    batch.format >= FORMAT_REQUEST_EVENTS
+}
+
+fn records_wall_clock(batch: &CommandBatch) -> bool {
+    batch.format >= FORMAT_RECOVERY
+}
+
+fn supports_journals(cluster: &Cluster) -> bool {
+    cluster.format >= FORMAT_JOURNAL
+}
+
+/// Whether a superseded session is evicted after it stops sending batches (R6).
+fn evicts_sessions(cluster: &Cluster) -> bool {
+    cluster.format >= FORMAT_BOUNDED_WAITS
+}
+
+fn decides_lines(cluster: &Cluster) -> bool {
+    cluster.format >= FORMAT_SUBSCRIBERS
 }

@@ -35,34 +35,42 @@ impl Machine {
         if let Err(refusal) = versions::check_expected(&self.cluster, expected_version) {
             return Outcome::NetworkRefused(refusal);
         }
+
         let current = self.cluster.network.as_ref().map_or(0, |n| n.version);
         let numbered = parsed
             .and_then(|written| self.expand_parsed(written))
             .and_then(|concrete| self.number_network(concrete, current + 1));
-        match numbered {
-            Ok(network) => {
-                let old = &self.cluster.old_frontends;
-                let is_unknown = self.cluster.accepts_handover()
-                    && !old.is_complete()
-                    && !old.is_network_vouched_for();
-                let version = self.activate_network(network, versions::unexpanded(wire), out);
-                if is_unknown {
-                    old_promises::cover_network(&mut self.cluster, &self.pools, &self.reservations);
-                }
-                if self.cluster.format >= FORMAT_POOL_WAITS && self.old_promises_may_hold() {
-                    let origin = if is_unknown {
-                        Origin::Possible
-                    } else {
-                        Origin::New
-                    };
-                    holds::cover_pools(&mut self.cluster, &self.pools, &self.reservations, origin);
-                }
-                versions::save_written(&mut self.cluster, wire);
-                versions::save_version(&mut self.cluster, about.clone());
-                Outcome::NetworkApplied { version }
-            }
-            Err(refusal) => Outcome::NetworkRefused(refusal),
+        let network = match numbered {
+            Ok(network) => network,
+            Err(refusal) => return Outcome::NetworkRefused(refusal),
+        };
+
+        // After a restore, the lost cluster may have used a configuration that this one has never seen (R11).
+        let old = &self.cluster.old_frontends;
+        let is_unknown =
+            self.cluster.accepts_handover() && !old.is_complete() && !old.is_network_vouched_for();
+
+        let version = self.activate_network(network, versions::unexpanded(wire), out);
+        if is_unknown {
+            old_promises::cover_network(&mut self.cluster, &self.pools, &self.reservations);
         }
+        if self.has_waits_per_pool() && self.old_promises_may_hold() {
+            let origin = if is_unknown {
+                Origin::Possible
+            } else {
+                Origin::New
+            };
+            holds::cover_pools(&mut self.cluster, &self.pools, &self.reservations, origin);
+        }
+
+        versions::save_written(&mut self.cluster, wire);
+        versions::save_version(&mut self.cluster, about.clone());
+        Outcome::NetworkApplied { version }
+    }
+
+    /// Whether each pool has its own wait after a restore.
+    pub(super) fn has_waits_per_pool(&self) -> bool {
+        self.cluster.format >= FORMAT_POOL_WAITS
     }
 
     /// Activates the expanded configuration that a frontend has handed over, with its server DUIDs and shards.
@@ -72,12 +80,14 @@ impl Machine {
         old: &Network,
         out: &mut Applied,
     ) {
-        let (wire, written) = (old.to_wire(), old.to_unexpanded_wire());
+        let wire = old.to_wire();
+        let written = old.to_unexpanded_wire();
         let newest_id = wire.relationships.iter().map(|r| r.id).max().unwrap_or(0);
         let is_sane = wire.auto.is_none() && newest_id < u32::MAX / 2 && old.version < u64::MAX / 2;
         if !is_sane || parse_written(&written).is_err() {
             return;
         }
+
         // Server DUIDs are derived from ids, which must not be used again.
         self.cluster.next_id = self.cluster.next_id.max(newest_id);
         if self.fit_hosts(old).is_err() {
@@ -89,6 +99,7 @@ impl Machine {
                 .collect();
             edit::remove_hosts(&mut self.host_writer(), &names, out);
         }
+
         let version = old
             .version
             .max(self.cluster.network.as_ref().map_or(0, |n| n.version) + 1);
@@ -97,6 +108,7 @@ impl Machine {
         let Ok(network) = numbered else {
             return;
         };
+
         self.activate_network(network, versions::unexpanded(&written), out);
         versions::save_written(&mut self.cluster, &written);
         let note = "handed over after a restore".to_owned();
@@ -161,6 +173,7 @@ impl Machine {
         numbered.unexpanded = unexpanded;
         let version = numbered.version;
         let changes_deadlines = install::changes_deadlines(&self.pools, &numbered);
+
         if self
             .cluster
             .network
@@ -169,6 +182,7 @@ impl Machine {
         {
             self.cluster.margins.update(numbered.timing);
         }
+
         install::update_members(&self.cluster, &mut self.sessions, &numbered);
         install::update_pools(
             &self.cluster,
@@ -179,6 +193,7 @@ impl Machine {
             &numbered,
             out,
         );
+
         // The members decide which sessions could have extended a lease.
         self.leases.rescan_all();
         let network = Arc::new(numbered);
@@ -189,6 +204,7 @@ impl Machine {
             Audience::Everyone,
             StoreEvent::Network(Arc::clone(&network)),
         );
+
         edit::follow_network(
             &mut self.host_writer(),
             old.as_deref(),
@@ -196,6 +212,7 @@ impl Machine {
             renumbered,
             out,
         );
+
         if changes_deadlines {
             self.rebuild_timers();
         } else {
@@ -211,12 +228,14 @@ impl Machine {
         else {
             return Outcome::Rebalanced(None);
         };
+
         let version = self.cluster.network.as_ref().map_or(0, |n| n.version) + 1;
         let unexpanded = self
             .cluster
             .written
             .as_deref()
             .and_then(versions::unexpanded);
+
         match parse_unnumbered(next).and_then(|next| self.number_network(next, version)) {
             Ok(network) => {
                 Outcome::Rebalanced(Some(self.activate_network(network, unexpanded, out)))

@@ -102,6 +102,7 @@ impl Machine {
         else {
             return Vec::new();
         };
+
         let set_aside = self.slots_set_aside(id);
         let mut shares: BTreeMap<&FrontendId, PoolShare> = BTreeMap::new();
         for (range, used) in self.ranges.range(range_map::pool_from(id, 0)) {
@@ -114,6 +115,7 @@ impl Machine {
             let Some((first, last)) = state.pool.geometry.slots_of(range.index) else {
                 continue;
             };
+
             let slots = (last.min(state.offered_last_slot) + 1).saturating_sub(first);
             let new = || PoolShare {
                 frontend: session.frontend.clone(),
@@ -237,45 +239,64 @@ impl Machine {
 
     /// How many of the slots that a pool offers lie in owned ranges, including ranges of former pools.
     fn owned_slots(&self, state: &PoolState) -> u128 {
-        let owned = std::iter::once(state)
+        std::iter::once(state)
             .chain(self.pools.former_pools(state))
-            .filter_map(|source| {
-                let (from, to) = slots_within(source, state)?;
-                let (id, geometry, ranges) = (
-                    source.pool.id,
-                    &source.pool.geometry,
-                    self.ranges.of_pool(source.pool.id),
-                );
-                let count = match (geometry.range_index_of(from), geometry.range_index_of(to)) {
-                    (0, last) if last == geometry.last_range_index() => {
-                        ranges.granted + ranges.closed.values().sum::<u64>()
-                    }
-                    (first, last) => self.ranges.count_owned_between(id, first, last),
-                };
-                // The first and last range may extend beyond the pool.
-                let is_owned = |slot| {
-                    self.ranges.is_owned_between(
-                        id,
-                        geometry.range_index_of(slot),
-                        geometry.range_index_of(slot),
-                    )
-                };
-                let mask = (1u64 << geometry.range_bits()) - 1;
-                let before = if is_owned(from) { from & mask } else { 0 };
-                let after = if is_owned(to) { mask - (to & mask) } else { 0 };
-                Some(
-                    (u128::from(count) << geometry.range_bits())
-                        - u128::from(before)
-                        - u128::from(after),
-                )
-            });
-        owned.sum()
+            .map(|source| self.slots_owned_in(source, state))
+            .sum()
+    }
+
+    /// How many of the slots that `state` offers lie in owned ranges of `source`.
+    fn slots_owned_in(&self, source: &PoolState, state: &PoolState) -> u128 {
+        let Some((from, to)) = slots_within(source, state) else {
+            return 0;
+        };
+        let id = source.pool.id;
+        let geometry = &source.pool.geometry;
+        let first = geometry.range_index_of(from);
+        let last = geometry.range_index_of(to);
+
+        let count = if first == 0 && last == geometry.last_range_index() {
+            let ranges = self.ranges.of_pool(id);
+            ranges.granted + ranges.closed.values().sum::<u64>()
+        } else {
+            self.ranges.count_owned_between(id, first, last)
+        };
+
+        // The first and last range may extend beyond the pool.
+        let is_owned = |index| self.ranges.is_owned_between(id, index, index);
+        let mask = (1u64 << geometry.range_bits()) - 1;
+        let before = if is_owned(first) { from & mask } else { 0 };
+        let after = if is_owned(last) {
+            mask - (to & mask)
+        } else {
+            0
+        };
+        (u128::from(count) << geometry.range_bits()) - u128::from(before) - u128::from(after)
+    }
+
+    /// When a pool's closed ranges reopen, or `None` if it has none.
+    fn closed_until(&self, state: &PoolState) -> Option<ClosedUntil> {
+        let owners = self.ranges.of_pool(state.pool.id).closed.keys();
+        let mut expiries = owners
+            .filter_map(|epoch| self.sessions.get(epoch))
+            .map(|session| full_expiry(&self.cluster, session, state, ClusterTime::ZERO));
+
+        let mut first = expiries.next()?;
+        let mut last = first;
+        for expiry in expiries {
+            first = first.min(expiry);
+            last = last.max(expiry);
+        }
+        Some(ClosedUntil { first, last })
     }
 
     fn pool_view(&self, state: &PoolState) -> PoolView {
         let id = state.pool.id;
-        let (ranges, leases) = (self.ranges.of_pool(id), self.leases.of_pool(id));
+        let ranges = self.ranges.of_pool(id);
+        let leases = self.leases.of_pool(id);
         let geometry = &state.pool.geometry;
+
+        // The last range may be shorter than the others.
         let last = geometry.last_range_index();
         let missing = ((u128::from(last) + 1) << geometry.range_bits())
             - (u128::from(geometry.last_slot()) + 1);
@@ -297,33 +318,21 @@ impl Machine {
             ranges.closed.values().sum(),
             matches!(last_range, Some(RangeUse::Closed(_))),
         );
-        let expiries = ranges
-            .closed
-            .keys()
-            .filter_map(|epoch| self.sessions.get(epoch))
-            .map(|session| full_expiry(&self.cluster, session, state, ClusterTime::ZERO));
-        let closed_until = expiries.fold(None, |until: Option<ClosedUntil>, expiry| {
-            Some(until.map_or(
-                ClosedUntil {
-                    first: expiry,
-                    last: expiry,
-                },
-                |u| ClosedUntil {
-                    first: u.first.min(expiry),
-                    last: u.last.max(expiry),
-                },
-            ))
-        });
+        let closed_until = self.closed_until(state);
+
         let retired = state.retired.is_some();
         let slots = if retired {
             0
         } else {
             u128::from(state.offered_last_slot) + 1
         };
-        let (held_until, span) = (held_until(&self.cluster, state), state.offered_span());
+
+        let held_until = held_until(&self.cluster, state);
+        let span = state.offered_span();
         let is_partly_held = !retired
             && !has_random_ranges(&self.cluster, state)
             && self.cluster.is_closed_by_old_cluster(span.0, span.1);
+
         PoolView {
             id,
             name: state.pool.name.clone(),
@@ -355,6 +364,7 @@ impl Machine {
         let Some(state) = self.pools.get(&range.pool) else {
             return 0;
         };
+
         let geometry = &state.pool.geometry;
         let Some((first, last)) = geometry.slots_of(range.index) else {
             return 0;

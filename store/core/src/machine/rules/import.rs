@@ -58,10 +58,17 @@ pub(crate) enum ImportRefusal {
 /// The action to take for an imported lease.
 pub(crate) enum Import {
     Record(Lease),
-    /// The flag is whether the client is known to be the reserved host.
-    Fixed(Lease, bool),
-    /// A fixed lease whose host a lookup has yet to supply. The flag is whether it belongs to its line.
-    WithoutHost(Lease, bool),
+    Fixed {
+        lease: Lease,
+        /// The client is known to be the reserved host.
+        is_known_host: bool,
+    },
+    /// A fixed lease whose host a lookup has yet to supply.
+    WithoutHost {
+        lease: Lease,
+        /// The lease belongs to its line.
+        is_by_line: bool,
+    },
     EndOfFixed(Prefix),
     Nothing(ImportChange),
 }
@@ -72,9 +79,12 @@ pub(crate) fn import_result(action: &Result<Import, ImportRefusal>) -> v1::Impor
             state: LeaseState::Expired,
             ..
         })) => (ImportChange::Withdrawn, String::new()),
-        Ok(Import::Record(_) | Import::WithoutHost(..)) => (ImportChange::Taken, String::new()),
-        Ok(Import::Fixed(_, true)) => (ImportChange::Fixed, String::new()),
-        Ok(Import::Fixed(_, false)) => (ImportChange::PerhapsFixed, String::new()),
+        Ok(Import::Record(_) | Import::WithoutHost { .. }) => (ImportChange::Taken, String::new()),
+        Ok(Import::Fixed {
+            is_known_host: true,
+            ..
+        }) => (ImportChange::Fixed, String::new()),
+        Ok(Import::Fixed { .. }) => (ImportChange::PerhapsFixed, String::new()),
         Ok(Import::EndOfFixed(_)) => (ImportChange::Withdrawn, String::new()),
         Ok(Import::Nothing(change)) => (*change, String::new()),
         Err(reason) => (ImportChange::Refused, reason.to_string()),
@@ -270,7 +280,7 @@ impl ImportChecker<'_> {
         let is_by_line = link.identify_by.is_some()
             && (candidate.link_in(network).is_some()
                 || Line::of_pseudo_duid(candidate.duid.as_bytes()).is_some());
-        Ok(Import::WithoutHost(lease, is_by_line))
+        Ok(Import::WithoutHost { lease, is_by_line })
     }
 
     fn is_unexpired(&self, lease: &Lease) -> bool {
@@ -350,7 +360,10 @@ impl ImportChecker<'_> {
         let counts_as_host = matches_host.unwrap_or(own.is_some() || !is_in_pool);
         if counts_as_host && let Some(link) = link {
             let lease = self.imported_lease(raw, prefix, candidate.binding(link.id), None);
-            return Ok(Some(Import::Fixed(lease, matches_host.is_some())));
+            return Ok(Some(Import::Fixed {
+                lease,
+                is_known_host: matches_host.is_some(),
+            }));
         }
 
         // The reservation is ending, and waits for this lease.
@@ -361,7 +374,10 @@ impl ImportChecker<'_> {
                 return Ok(Some(Import::Nothing(ImportChange::Known)));
             }
             let lease = self.imported_lease(raw, prefix, own.binding.clone(), None);
-            return Ok(Some(Import::Fixed(lease, true)));
+            return Ok(Some(Import::Fixed {
+                lease,
+                is_known_host: true,
+            }));
         }
 
         if !is_in_pool {

@@ -40,7 +40,8 @@ struct Limits {
 
 impl Limits {
     fn of(state: &PoolState) -> Self {
-        let (configured, worst_case) = (PromiseLimits::of(&state.pool), state.worst_case_limits());
+        let configured = PromiseLimits::of(&state.pool);
+        let worst_case = state.worst_case_limits();
         let since = if configured == worst_case {
             None
         } else {
@@ -61,10 +62,9 @@ impl PoolIndex {
     pub(super) fn new(pools: &BTreeMap<PoolId, PoolState>) -> Self {
         let mut index = Self::default();
         for (&pool, state) in pools {
-            let (first, last) = (
-                state.pool.geometry.first_bits(),
-                state.pool.geometry.last_bits(),
-            );
+            let first = state.pool.geometry.first_bits();
+            let last = state.pool.geometry.last_bits();
+
             index.by_link.push((state.pool.link, pool));
             index.by_address.push(Extent {
                 first,
@@ -84,6 +84,7 @@ impl PoolIndex {
                 index.withdrawn_bounds.extend([(from, pool), (last, pool)]);
             }
         }
+
         index.by_link.sort_unstable();
         index
             .by_address
@@ -98,7 +99,9 @@ impl PoolIndex {
 
     /// Forgets a deleted pool. Thousands may be deleted one after another, so the index is not rebuilt.
     pub(super) fn remove(&mut self, state: &PoolState) {
-        let (pool, limits) = (state.pool.id, Limits::of(state));
+        let pool = state.pool.id;
+        let limits = Limits::of(state);
+
         if let Some(pools) = self.by_limits.get_mut(&limits) {
             pools.remove(&pool);
         }

@@ -53,6 +53,11 @@ pub(crate) fn max_lifetime(pool: &Pool) -> Lifetime {
     pool.valid.max(pool.valid_bounds.1)
 }
 
+/// Whether a session that has acknowledged `acked` knows the pool's current limits.
+fn has_seen_limits(acked: LogIndex, unacked: UnackedLimits) -> bool {
+    acked >= unacked.since || is_off(Mechanism::LongerLimits)
+}
+
 impl PoolState {
     pub(crate) fn new(pool: &Pool, wire: &v1::Pool) -> Self {
         Self {
@@ -170,6 +175,7 @@ impl PoolState {
             bytes => Some(address(bytes, "sweep_from")?),
         };
         let max = PromiseLimits::from_wire(row.mclt_secs_max, row.autonomy_ms_max);
+
         Ok(Self {
             valid_max: row
                 .valid_secs_max
@@ -209,9 +215,7 @@ impl PoolState {
     /// The largest limits that a session may use after acknowledging `acked`.
     pub(crate) fn limits_for(&self, acked: LogIndex) -> PromiseLimits {
         match self.unacked {
-            Some(unacked) if acked >= unacked.since || is_off(Mechanism::LongerLimits) => {
-                PromiseLimits::of(&self.pool)
-            }
+            Some(unacked) if has_seen_limits(acked, unacked) => PromiseLimits::of(&self.pool),
             _ => self.worst_case_limits(),
         }
     }
@@ -225,6 +229,7 @@ impl PoolState {
         } else {
             self.worst_case_limits().largest(current)
         };
+
         if self.unacked.is_none() || new != current {
             self.unacked = Some(UnackedLimits {
                 largest: before.largest(new),

@@ -123,6 +123,7 @@ impl PoolTable {
 
     /// Sets where to resume the sweep of a pool. `None` ends it.
     pub(crate) fn continue_sweep(&mut self, id: PoolId, from: Option<u128>) {
+        // The end of a sweep can change `is_unsettled`, on which the index depends.
         let state = if from.is_some() {
             self.records.get_mut(&id)
         } else {

@@ -120,6 +120,7 @@ impl OwnerRanges {
         } else {
             count.saturating_sub(1)
         };
+
         if is_open && added && self.open_from.is_none_or(|from| range < from) {
             self.open_from = Some(range);
         }
@@ -168,6 +169,7 @@ impl PoolRanges {
                 set.remove(&index);
             }
         };
+
         match used {
             RangeUse::Granted(_) => change(&mut self.granted),
             RangeUse::Closed(owner) => {
@@ -208,11 +210,8 @@ impl RangeTable {
 
     /// Forbids adoption in a range (R7).
     pub(crate) fn mark_unclean(&mut self, range: RangeId) {
-        if let Some(state) = self
-            .records
-            .get(&range)
-            .filter(|state| !state.unclean)
-            .copied()
+        if let Some(&state) = self.records.get(&range)
+            && !state.unclean
         {
             self.set(
                 range,
@@ -226,11 +225,8 @@ impl RangeTable {
 
     /// Marks an unowned range as skipped, so that it is checked against other pools before being granted.
     pub(crate) fn skip(&mut self, range: RangeId) {
-        if let Some(state) = self
-            .records
-            .get(&range)
-            .filter(|state| state.owner().is_none())
-            .copied()
+        if let Some(&state) = self.records.get(&range)
+            && !state.is_owned()
         {
             self.set(
                 range,
@@ -244,11 +240,8 @@ impl RangeTable {
 
     /// Skips a free range of a crashed session, so that it is granted last in case its disk was reverted (R12).
     pub(crate) fn mark_reopened(&mut self, range: RangeId) {
-        if let Some(state) = self
-            .records
-            .get(&range)
-            .filter(|state| state.used == RangeUse::Free)
-            .copied()
+        if let Some(&state) = self.records.get(&range)
+            && state.used == RangeUse::Free
         {
             self.set(
                 range,
@@ -427,6 +420,7 @@ impl RangeTable {
         for (range, state) in self.records.iter() {
             rebuilt.load(range, *state);
         }
+
         let counts = |table: &Self| {
             Vec::from_iter(
                 table
@@ -438,6 +432,7 @@ impl RangeTable {
         if counts(&rebuilt) != counts(self) || rebuilt.by_owner != self.by_owner {
             return Err(IndexError::RangeOwners);
         }
+
         match rebuilt
             .pools
             .keys()

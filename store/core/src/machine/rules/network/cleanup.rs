@@ -7,8 +7,8 @@ use super::successors::{ActivePools, active_pools, migrate_lease, successor_of};
 use crate::machine::format::{FORMAT_GRADUAL_RELEASE, FORMAT_RANDOM_RANGES};
 use crate::machine::outcome::Applied;
 use crate::machine::rules::leases::reclaim::Reclaimer;
-use crate::machine::rules::ranges::ownership::free_range;
-use crate::machine::tables::{PoolTable, RangeTable, SessionTable};
+use crate::machine::rules::ranges::ownership::{Reported, free_range};
+use crate::machine::tables::{Cluster, PoolTable, RangeTable, SessionTable};
 use leasehold_proto::lease::LeaseState;
 use leasehold_proto::types::{Epoch, LogIndex, PoolId, Prefix, RangeId};
 use std::collections::BTreeSet;
@@ -21,6 +21,7 @@ pub(crate) fn find_unsettled(sessions: &mut SessionTable, pools: &mut PoolTable)
         .filter(|(_, p)| p.is_unsettled())
         .map(|(id, _)| *id)
         .collect();
+
     let mut former_partners = BTreeSet::new();
     for (relationship, members) in sessions.relationships.iter() {
         let departed = members
@@ -30,6 +31,7 @@ pub(crate) fn find_unsettled(sessions: &mut SessionTable, pools: &mut PoolTable)
         former_partners.extend(departed.map(|(frontend, _)| (*relationship, frontend.clone())));
     }
     sessions.former_partners = former_partners;
+
     pools.dormant.clear();
     pools.more_to_settle = false;
 }
@@ -43,6 +45,7 @@ pub(crate) fn settle_pools(
     for id in reclaimer.leases.take_emptied_pools() {
         reclaimer.pools.dormant.remove(&id);
     }
+
     let pools: Vec<PoolId> = reclaimer
         .pools
         .unsettled
@@ -50,6 +53,7 @@ pub(crate) fn settle_pools(
         .copied()
         .collect();
     let before = reclaimer.pools.len();
+
     // Resharding retires thousands of pools at once, so the loop must not iterate over all pools for each.
     let sweeps = pools.iter().any(|id| {
         reclaimer
@@ -62,13 +66,19 @@ pub(crate) fn settle_pools(
     } else {
         ActivePools::default()
     };
+
     for id in pools {
         settle_pool(reclaimer, id, &active, budget, out);
-        if *budget == 0 && reclaimer.cluster.format >= FORMAT_GRADUAL_RELEASE {
+        if *budget == 0 && stops_without_budget(reclaimer.cluster) {
             break;
         }
     }
     reclaimer.pools.len() < before
+}
+
+/// Older formats visit the remaining pools even after the budget is used up.
+fn stops_without_budget(cluster: &Cluster) -> bool {
+    cluster.format >= FORMAT_GRADUAL_RELEASE
 }
 
 fn settle_pool(
@@ -82,6 +92,8 @@ fn settle_pool(
         out.record_violation("an unsettled pool is missing");
         return;
     };
+
+    // A retired pool loses all its ranges, and a truncated one loses those past its new end.
     let (since, from) = match (state.retired, state.truncated) {
         (Some(index), _) => (Some(index), 0),
         (None, truncated) => (truncated, state.last_offered_index().saturating_add(1)),
@@ -99,6 +111,7 @@ fn settle_pool(
         );
     }
     sweep(reclaimer, id, active, budget, out);
+
     if let Some(state) = reclaimer.pools.get(&id)
         && state.retired.is_some()
     {
@@ -113,6 +126,7 @@ fn settle_pool(
         }
         return;
     }
+
     if let Some(truncated) = since {
         shrink_extent(reclaimer, id, truncated, budget);
     }
@@ -136,6 +150,7 @@ fn release_acked_ranges(
         .filter(|(_, s)| s.closed || s.acked_index >= since)
         .map(|(epoch, _)| *epoch)
         .collect();
+
     for epoch in acked {
         let ranges: Vec<RangeId> = reclaimer
             .ranges
@@ -144,7 +159,7 @@ fn release_acked_ranges(
             .collect();
         *budget -= ranges.len();
         for range in ranges {
-            free_range(reclaimer.pools, reclaimer.ranges, range, true, out);
+            free_range(reclaimer.pools, reclaimer.ranges, range, Reported::All, out);
         }
     }
 }
@@ -165,9 +180,11 @@ fn sweep(
     if *budget == 0 {
         return;
     }
+
     // Of all prefixes that begin at this address, the shortest sorts first.
     let start = Prefix::new(from, 128 - from.trailing_zeros()).unwrap_or(Prefix::address(from));
     let end = Prefix::address(state.pool.geometry.last_bits());
+
     let mut scanned = 0;
     let mut next = None;
     let mut free = Vec::new();
@@ -190,6 +207,7 @@ fn sweep(
         }
     }
     *budget -= scanned;
+
     for prefix in free {
         reclaimer
             .leases
@@ -229,13 +247,14 @@ fn shrink_extent(
     };
     let last = state.last_offered_index();
     let holds = reclaimer.leases.of_pool(id).past_end > 0
-        || reclaimer
+        || (reclaimer
             .ranges
             .is_owned_between(id, last.saturating_add(1), u64::MAX)
-            && last < u64::MAX;
+            && last < u64::MAX);
     if holds || state.sweep_from.is_some() {
         return;
     }
+
     // The owner of the range that straddles the end may assign addresses past it until it has seen the change.
     let owner = reclaimer
         .ranges
@@ -249,6 +268,7 @@ fn shrink_extent(
     if unacked && state.reaches_past_offer(last) {
         return;
     }
+
     let skipped = reclaimer
         .ranges
         .of_pool(id)
@@ -256,6 +276,7 @@ fn shrink_extent(
         .range(last.saturating_add(1)..);
     let indexes: Vec<u64> = skipped.rev().copied().take(*budget).collect();
     *budget -= indexes.len();
+
     let Some(state) = reclaimer.pools.get_mut(id) else {
         return;
     };
@@ -263,16 +284,12 @@ fn shrink_extent(
         reclaimer.ranges.forget(RangeId { pool: id, index });
         state.next_fresh_index = state.next_fresh_index.min(index);
     }
-    let has_drawn = reclaimer.cluster.format >= FORMAT_RANDOM_RANGES
-        && reclaimer
-            .ranges
-            .of_pool(id)
-            .skipped
-            .last()
-            .is_some_and(|index| *index > last);
+
+    let has_drawn = has_random_range_past(reclaimer.cluster, reclaimer.ranges, id, last);
     if state.next_fresh_index > last.saturating_add(1) || has_drawn {
         return;
     }
+
     let network = reclaimer
         .cluster
         .network
@@ -283,6 +300,16 @@ fn shrink_extent(
         state.wire = wire.clone();
         state.truncated = None;
     }
+}
+
+/// Whether a range past index `last` still has a record. `next_fresh_index` does not cover ranges chosen at random.
+fn has_random_range_past(cluster: &Cluster, ranges: &RangeTable, id: PoolId, last: u64) -> bool {
+    cluster.format >= FORMAT_RANDOM_RANGES
+        && ranges
+            .of_pool(id)
+            .skipped
+            .last()
+            .is_some_and(|index| *index > last)
 }
 
 /// Deletes a retired pool without leases, once its range records are gone.

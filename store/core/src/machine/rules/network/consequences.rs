@@ -121,6 +121,7 @@ fn same_classes<'w>(old: &Network, new: &'w v1::Network) -> BTreeSet<&'w str> {
     let old: BTreeMap<&str, _> = old
         .map(|class| (class.name.as_str(), (&class.tests, &class.test)))
         .collect();
+
     let mut has_changed = false;
     let same = new.classes.iter().filter(|class| {
         let is_same = old.get(class.name.as_str()) == Some(&(&class.tests, &class.test));
@@ -175,14 +176,20 @@ fn pool_change(
     offered: &[NewPool<'_>],
     same_classes: &BTreeSet<&str>,
 ) -> v1::PoolChange {
-    let (id, geometry) = (state.pool.id, &state.pool.geometry);
+    let id = state.pool.id;
+    let geometry = &state.pool.geometry;
     let end = geometry.prefix_at(state.offered_last_slot).last_bits();
+
     let before = cluster
         .network
         .as_ref()
         .and_then(|n| n.relationship(state.pool.relationship));
     let before = before.map(|relationship| relationship.server_duid.as_bytes());
-    let (mut run_out, mut other_server, mut by_class) = (0, 0, 0);
+
+    let mut run_out = 0;
+    let mut other_server = 0;
+    let mut by_class = 0;
+
     // The first address not yet accounted for.
     let mut next = Some(geometry.first_bits());
     let start = offered.partition_point(|successor| successor.last < geometry.first_bits());
@@ -193,36 +200,32 @@ fn pool_change(
         if successor.last < from || successor.first > end {
             continue;
         }
+
         if successor.first > from {
             run_out += active_between(pools, leases, id, from, successor.first - 1);
         }
+
+        let first = successor.first.max(from);
+        let last = successor.last.min(end);
         if before != successor.server {
-            other_server += active_between(
-                pools,
-                leases,
-                id,
-                successor.first.max(from),
-                successor.last.min(end),
-            );
+            other_server += active_between(pools, leases, id, first, last);
         }
+
         let stays = |class: &String| {
             successor.classes.contains(class) && same_classes.contains(class.as_str())
         };
         let admitted = &state.wire.classes;
         if !successor.classes.is_empty() && (admitted.is_empty() || !admitted.iter().all(stays)) {
-            by_class += active_between(
-                pools,
-                leases,
-                id,
-                successor.first.max(from),
-                successor.last.min(end),
-            );
+            by_class += active_between(pools, leases, id, first, last);
         }
+
         next = successor.last.checked_add(1);
     }
+
     if let Some(from) = next.filter(|from| *from <= end) {
         run_out += active_between(pools, leases, id, from, end);
     }
+
     let active = leases.of_pool(id).in_state(LeaseState::Active);
     v1::PoolChange {
         pool: state.pool.name.clone(),
@@ -245,11 +248,14 @@ fn new_pools<'w>(old: &'w Network, new: &'w v1::Network) -> NewPools<'w> {
                 .map(|pool| (pool.as_str(), duid_of(old, server))),
         );
     }
+
     let mut offers = NewPools::new();
     for pool in &new.pools {
         let Ok((first, last)) = convert::pool_bounds(pool) else {
             continue;
         };
+
+        // Extend `last` to the last address of the pool's last prefix.
         let unit = 1u128.checked_shl(128u32.saturating_sub(pool.length_bits));
         let last = last | unit.map_or(u128::MAX, |unit| unit - 1);
         let server = servers.get(pool.name.as_str()).copied().flatten();
@@ -260,6 +266,7 @@ fn new_pools<'w>(old: &'w Network, new: &'w v1::Network) -> NewPools<'w> {
             classes: &pool.classes,
         });
     }
+
     for pools in offers.values_mut() {
         pools.sort_unstable_by_key(|pool| pool.first);
     }
@@ -289,6 +296,7 @@ fn active_between(
     if first <= geometry.first_bits() && last >= geometry.last_bits() {
         return leases.of_pool(pool).in_state(LeaseState::Active);
     }
+
     let length = u32::from(geometry.length_bits());
     let from = Prefix::containing(first, length).unwrap_or(Prefix::address(first));
     let between = leases.range(from..=Prefix::address(last));
@@ -304,6 +312,7 @@ fn open_pools<'w>(pools: impl IntoIterator<Item = &'w v1::Pool>) -> BTreeSet<(&'
     open.map(|pool| (pool.link.as_str(), pool.kind)).collect()
 }
 
+/// The link, kind and prefix length, which a pool must share with another to inherit its leases.
 fn shape(pool: &v1::Pool) -> (&str, i32, u32) {
     (&pool.link, pool.kind, pool.length_bits)
 }

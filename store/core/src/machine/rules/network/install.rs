@@ -120,25 +120,24 @@ pub(crate) fn number_pools(
             .or_default()
             .push(state);
     }
-    // Since this format, an active pool is identified by its addresses, which no other active pool can share.
-    let by_addresses = cluster.format >= FORMAT_LEASES_FOLLOW;
-    let existing_id = |checked: &Pool| {
+
+    let is_by_addresses = identifies_pools_by_addresses(cluster);
+    let mut kept: Vec<Option<u32>> = Vec::with_capacity(numbered.pools.len());
+    for pool in &numbered.pools {
         let at_first = by_first
-            .get(&checked.geometry.first_bits())
+            .get(&pool.geometry.first_bits())
             .map_or(&[][..], Vec::as_slice);
-        let same = |p: &&&PoolState| {
-            let same_name = p.pool.name == checked.name;
-            (same_name || by_addresses && p.retired.is_none())
-                && same_generation(cluster, pools, ranges, leases, p, checked)
-        };
+        let same = at_first.iter().filter(|old| {
+            let may_match =
+                old.pool.name == pool.name || (is_by_addresses && old.retired.is_none());
+            may_match && same_generation(cluster, pools, ranges, leases, old, pool)
+        });
+
         // Prefer an active pool to a retired one.
-        at_first
-            .iter()
-            .filter(same)
-            .min_by_key(|p| p.retired.is_some())
-            .map(|p| p.pool.id.0)
-    };
-    let kept: Vec<Option<u32>> = numbered.pools.iter().map(existing_id).collect();
+        let existing = same.min_by_key(|old| old.retired.is_some());
+        kept.push(existing.map(|old| old.pool.id.0));
+    }
+
     let ids: Vec<PoolId> = kept
         .into_iter()
         .map(|kept| PoolId(kept.unwrap_or_else(|| cluster.new_id())))
@@ -146,10 +145,25 @@ pub(crate) fn number_pools(
     numbered.with_pool_ids(&ids).map_err(invalid)
 }
 
+/// An active pool is identified by its addresses, which no other active pool can share. Older formats need its name.
+fn identifies_pools_by_addresses(cluster: &Cluster) -> bool {
+    cluster.format >= FORMAT_LEASES_FOLLOW
+}
+
+/// Whether links and relationships get their former ids when they are added again.
+fn has_stable_ids(cluster: &Cluster) -> bool {
+    cluster.format >= FORMAT_STABLE_IDS
+}
+
+/// Older formats generate server DUIDs of the UUID type.
+fn has_short_duids(cluster: &Cluster) -> bool {
+    cluster.format >= FORMAT_SHORT_DUIDS
+}
+
 /// The ids of links that have retired pools, by name. A removed link keeps its id while any of them remains.
 fn former_links<'p>(cluster: &Cluster, pools: &'p PoolTable) -> BTreeMap<&'p str, u32> {
     let mut ids = BTreeMap::new();
-    if cluster.format >= FORMAT_STABLE_IDS {
+    if has_stable_ids(cluster) {
         for state in pools.values().filter(|state| state.retired.is_some()) {
             let id = ids.entry(state.wire.link.as_str()).or_default();
             *id = state.pool.link.0.max(*id);
@@ -192,11 +206,13 @@ fn new_duid(cluster: &Cluster, relationship: u32) -> Duid {
         .as_ref()
         .map(|c| c.server_duid_seed)
         .unwrap_or_default();
-    if cluster.format >= FORMAT_SHORT_DUIDS {
+
+    if has_short_duids(cluster) {
         let [a, b, c, d, e, f, ..] = uuid;
         let [g, h, i, j] = (u32::from_be_bytes([c, d, e, f]) ^ relationship).to_be_bytes();
         return Duid::from_ethernet([(a & 0xfc) | 0x02, b, g, h, i, j]);
     }
+
     for (byte, number) in uuid[12..].iter_mut().zip(relationship.to_be_bytes()) {
         *byte ^= number;
     }
@@ -205,6 +221,7 @@ fn new_duid(cluster: &Cluster, relationship: u32) -> Duid {
     Duid::from_uuid(uuid)
 }
 
+/// Records which frontends have joined or left each relationship. Must run while the old network is still active.
 pub(crate) fn update_members(cluster: &Cluster, sessions: &mut SessionTable, network: &Network) {
     let mut partners: BTreeMap<RelationshipId, BTreeSet<FrontendId>> = BTreeMap::new();
     for r in &network.relationships {
@@ -216,6 +233,7 @@ pub(crate) fn update_members(cluster: &Cluster, sessions: &mut SessionTable, net
                 .collect(),
         );
     }
+
     let applied = cluster.applied;
     let ids: BTreeSet<RelationshipId> = sessions
         .relationships
@@ -226,7 +244,8 @@ pub(crate) fn update_members(cluster: &Cluster, sessions: &mut SessionTable, net
     for id in ids {
         let now = partners.remove(&id).unwrap_or_default();
         let mut members = sessions.relationships.get(&id).cloned().unwrap_or_default();
-        if cluster.format >= FORMAT_STABLE_IDS {
+
+        if has_stable_ids(cluster) {
             let old = cluster
                 .network
                 .as_ref()
@@ -237,6 +256,7 @@ pub(crate) fn update_members(cluster: &Cluster, sessions: &mut SessionTable, net
                 None => members.former,
             };
         }
+
         for (frontend, since) in &mut members.frontends {
             if !now.contains(frontend) {
                 *since = Some(since.unwrap_or(applied));
@@ -244,6 +264,7 @@ pub(crate) fn update_members(cluster: &Cluster, sessions: &mut SessionTable, net
                 members.joined.remove(frontend);
             }
         }
+
         for frontend in now {
             members.joined.entry(frontend.clone()).or_insert(applied);
             members.settled.remove(&frontend);
@@ -263,6 +284,7 @@ pub(crate) fn update_pools(
     out: &mut Applied,
 ) {
     refresh_former_grants(pools, ranges);
+
     let configured: BTreeSet<PoolId> = network.pools.iter().map(|p| p.id).collect();
     let removed: Vec<PoolId> = pools
         .values()
@@ -272,6 +294,7 @@ pub(crate) fn update_pools(
     for id in removed {
         retire(cluster, pools, ranges, leases, id, out);
     }
+
     for (pool, wire) in network.pools.iter().zip(&network.to_wire().pools) {
         match pools.get(&pool.id) {
             Some(state) if is_unchanged(cluster, state, pool, wire) => continue,
@@ -280,5 +303,6 @@ pub(crate) fn update_pools(
         }
         reshape(cluster, sessions, pools, ranges, leases, (pool, wire), out);
     }
+
     prepare_successors(cluster, sessions, pools);
 }

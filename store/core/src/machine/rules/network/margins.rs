@@ -24,15 +24,18 @@ pub(crate) fn lower_margins(
     let Some(configured) = cluster.network.as_ref().map(|network| network.timing) else {
         return false;
     };
-    if configured == cluster.timing() || cluster.format < FORMAT_BOUNDED_WAITS || cluster.restoring
-    {
+    if configured == cluster.timing() || !can_lower_margins(cluster) || cluster.restoring {
         return false;
     }
+
     let mut decrease = cluster.margins.decrease.unwrap_or_else(|| PendingDecrease {
         unacked: Some(cluster.applied),
         until: unreported_promises_expiry(cluster, sessions, pools, leases, reservations)
             .max(reported_promises_expiry(cluster, leases, reservations)),
     });
+
+    // Once every session has acknowledged the change, all promises made under the old values are
+    // recorded.
     if decrease
         .unacked
         .is_some_and(|index| sessions.all_acked(index))
@@ -44,6 +47,7 @@ pub(crate) fn lower_margins(
                 .min(reported_promises_expiry(cluster, leases, reservations)),
         };
     }
+
     if cluster.time < decrease.until.max(cluster.old_promises_until) {
         cluster.margins.decrease = Some(decrease);
         false
@@ -54,6 +58,11 @@ pub(crate) fn lower_margins(
         };
         true
     }
+}
+
+/// Older formats keep the largest margins forever.
+fn can_lower_margins(cluster: &Cluster) -> bool {
+    cluster.format >= FORMAT_BOUNDED_WAITS
 }
 
 /// When all sessions fully expire if they receive nothing further, and hence no extensions or acknowledgements.
@@ -80,6 +89,7 @@ fn unreported_promises_expiry(
             &cluster.timing(),
         )
     });
+
     expiries
         .max()
         .unwrap_or(cluster.time)
@@ -100,6 +110,7 @@ fn reported_promises_expiry(
         .range(..)
         .map(|lease| expiry(&lease.without_extra()))
         .chain(fixed.map(|lease| expiry(lease)));
+
     ends.filter(|end| *end < ClusterTime::NEVER)
         .max()
         .unwrap_or(cluster.time)

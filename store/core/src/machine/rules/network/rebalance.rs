@@ -23,16 +23,21 @@ pub(crate) fn expand_valid(
     if wire.auto.is_none() {
         return wire.clone();
     }
+
     let before = cluster.network.as_ref().map(|n| n.to_wire());
-    let is_even = cluster.format >= FORMAT_LEASES_FOLLOW;
-    let division = if is_even {
-        auto::Division::Even
-    } else {
-        auto::Division::PowersOfTwo
-    };
+    let division = shard_division(cluster);
     with_candidates(cluster, sessions, pools, wire, |candidates| {
         auto::expand(wire, before, candidates, division)
     })
+}
+
+/// How pools are divided into shards in the cluster's format.
+fn shard_division(cluster: &Cluster) -> auto::Division {
+    if cluster.format >= FORMAT_LEASES_FOLLOW {
+        auto::Division::Even
+    } else {
+        auto::Division::PowersOfTwo
+    }
 }
 
 pub(crate) fn next_rebalance_step(
@@ -40,7 +45,8 @@ pub(crate) fn next_rebalance_step(
     sessions: &SessionTable,
     pools: &PoolTable,
 ) -> Option<v1::Network> {
-    let (written, network) = (cluster.written.as_ref()?, cluster.network.as_ref()?);
+    let written = cluster.written.as_ref()?;
+    let network = cluster.network.as_ref()?;
     with_candidates(cluster, sessions, pools, written, |candidates| {
         auto::next_step(written, network.to_wire(), candidates)
     })
@@ -60,6 +66,7 @@ fn with_candidates<R>(
         FrontendId::new(frontend)
             .is_ok_and(|frontend| is_ready_partner(cluster, sessions, pools, server, &frontend))
     };
+
     f(&auto::Candidates {
         usable: &usable,
         up: &up,
@@ -85,6 +92,7 @@ fn is_ready_partner(
     let joined = id
         .and_then(|r| sessions.relationships.get(&r.id))
         .and_then(|m| m.joined.get(frontend));
+
     session.zip(joined).is_some_and(|(s, joined)| {
         may_extend(cluster, sessions, pools, s) && s.acked_index >= *joined
     })

@@ -46,13 +46,14 @@ pub(super) fn same_generation(
     if old.retired.is_some() {
         // A new generation inherits the leases (`successors`). Frontends must relearn what others have done with
         // them.
-        if cluster.format >= FORMAT_LEASES_FOLLOW {
+        if !revives_retired_pools(cluster) {
             return false;
         }
         let is_whole = old.offered_last_slot == old.pool.geometry.last_slot();
         let has_all_ranges = ranges.of_pool(old.pool.id).all() == old.next_fresh_index;
         return is_compatible && is_whole && old.pool.geometry == new.geometry && has_all_ranges;
     }
+
     is_compatible
         && old.pool.geometry.eq_ignoring_end(&new.geometry)
         && [old.offered_last_slot, old.pool.geometry.last_slot()]
@@ -61,6 +62,26 @@ pub(super) fn same_generation(
                 clipped_range_can_grow(cluster, pools, ranges, leases, old, end, &new.geometry)
             })
         && regrown_part_is_clear(pools, ranges, leases, old, &new.geometry)
+}
+
+/// Only older formats bring a retired pool back into use.
+fn revives_retired_pools(cluster: &Cluster) -> bool {
+    cluster.format < FORMAT_LEASES_FOLLOW
+}
+
+/// Whether pools record which of their limits the sessions have acknowledged.
+fn tracks_acked_limits(cluster: &Cluster) -> bool {
+    cluster.format >= FORMAT_LEASES_FOLLOW
+}
+
+/// Older row formats do not store a pool's longest lifetime, so it is derived from the configuration.
+fn stores_longest_lifetime(cluster: &Cluster) -> bool {
+    cluster.format >= FORMAT_TIMES_BOUNDED
+}
+
+/// Whether a lost cluster's promises in these addresses stop a range from growing. Older formats do not check.
+fn is_held_by_old_cluster(cluster: &Cluster, first: u128, last: u128) -> bool {
+    cluster.format >= FORMAT_POOL_WAITS && cluster.old_promises_may_hold_in((first, last))
 }
 
 /// Revives a retired pool. Other pools may hold its addresses by now, so each range is rechecked before it is
@@ -91,6 +112,7 @@ fn clipped_range_can_grow(
     let Some(from) = end.checked_add(1).filter(|slot| *slot <= grown.last_slot()) else {
         return true;
     };
+
     let index = grown.range_index_of(end);
     let skipped = &ranges.of_pool(old.pool.id).skipped;
     let is_recorded = ranges.contains_key(&RangeId {
@@ -104,13 +126,13 @@ fn clipped_range_can_grow(
     else {
         return true;
     };
-    let (first, last) = (
-        grown.prefix_at(from).bits(),
-        grown.prefix_at(to).last_bits(),
-    );
-    if cluster.format >= FORMAT_POOL_WAITS && cluster.old_promises_may_hold_in((first, last)) {
+
+    let first = grown.prefix_at(from).bits();
+    let last = grown.prefix_at(to).last_bits();
+    if is_held_by_old_cluster(cluster, first, last) {
         return false;
     }
+
     let mut budget = GROWTH_SCAN_MAX;
     !held_by_others(pools, ranges, leases, old.pool.id, first, last, &mut budget)
 }
@@ -125,16 +147,15 @@ fn regrown_part_is_clear(
     grown: &Geometry,
 ) -> bool {
     let id = old.pool.id;
-    let (from, to) = (
-        old.offered_last_slot.saturating_add(1),
-        old.pool.geometry.last_slot().min(grown.last_slot()),
-    );
+    let from = old.offered_last_slot.saturating_add(1);
+    let to = old.pool.geometry.last_slot().min(grown.last_slot());
     let next_index = old.last_offered_index().saturating_add(1);
     if from > to
         || !ranges.is_owned_between(id, next_index, grown.range_index_of(to).max(next_index))
     {
         return true;
     }
+
     let mut budget = GROWTH_SCAN_MAX;
     !held_by_others(
         pools,
@@ -161,6 +182,7 @@ pub(super) fn retire(
         out.record_violation("the pool to retire is missing");
         return;
     };
+
     state.retired = Some(at);
     state.truncated = None;
     state.sweep_from = Some(state.pool.geometry.first_bits());
@@ -177,7 +199,7 @@ pub(super) fn is_unchanged(
     wire: &v1::Pool,
 ) -> bool {
     // Older formats reset the pool's limits with each configuration.
-    let keeps_limits = cluster.format >= FORMAT_LEASES_FOLLOW.max(FORMAT_TIMES_BOUNDED);
+    let keeps_limits = tracks_acked_limits(cluster) && stores_longest_lifetime(cluster);
 
     keeps_limits
         && state.unacked.is_some()
@@ -199,28 +221,31 @@ pub(super) fn reshape(
     let at = cluster.applied;
     revive(pools, ranges, leases, pool.id);
     let all_acked = all_acked_limits(sessions, pools, pool.id);
-    let tracks_acks = cluster.format >= FORMAT_LEASES_FOLLOW;
+    let tracks_acks = tracks_acked_limits(cluster);
+
     let Some(state) = pools.get_mut(pool.id) else {
         out.record_violation("a configured pool is missing");
         return;
     };
-    let (before, now) = (state.offered_last_slot, pool.geometry.last_slot());
+
+    let before = state.offered_last_slot;
+    let now = pool.geometry.last_slot();
     let extent = state.pool.geometry;
     let mut stored = pool.clone();
     let mut stored_wire = wire.clone();
     state.offered_last_slot = now;
     if now < extent.last_slot() {
+        // Keep the stored extent, because leases and ranges may remain past the new end.
         stored.geometry = extent;
         let last = extent.prefix_at(extent.last_slot()).bits();
         stored_wire.last = last.to_be_bytes().to_vec();
-        state.truncated = if now < before {
-            Some(at)
-        } else {
-            state.truncated
-        };
+        if now < before {
+            state.truncated = Some(at);
+        }
     } else {
         state.truncated = None;
     }
+
     state.mclt_max = state.mclt_max.max(pool.mclt.as_duration());
     state.autonomy_max = state.autonomy_max.max(pool.autonomy);
     if tracks_acks {
@@ -228,15 +253,16 @@ pub(super) fn reshape(
     } else {
         state.unacked = None;
     }
+
     state.pool = Arc::new(stored);
     state.wire = stored_wire;
-    // Older row formats do not store this value, so it is derived from the configuration.
-    let is_kept = cluster.format >= FORMAT_TIMES_BOUNDED;
-    state.valid_max = max_lifetime(pool).max(if is_kept {
+    let earlier_max = if stores_longest_lifetime(cluster) {
         state.valid_max
     } else {
         Lifetime::ZERO
-    });
+    };
+    state.valid_max = max_lifetime(pool).max(earlier_max);
+
     if now != before {
         state.sweep_from = state.truncated.map(|_| extent.prefix_at(now + 1).bits());
         leases.count_past_end(state);
@@ -306,6 +332,7 @@ pub(crate) fn init_unacked_limits(cluster: &Cluster, pools: &mut PoolTable) {
         .map(|(id, _)| *id)
         .collect();
     let at = cluster.applied;
+
     for id in unknown {
         if let Some(state) = pools.get_mut(id) {
             state.inherit_limits(state.largest_ever(), at);

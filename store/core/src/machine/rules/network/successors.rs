@@ -21,10 +21,16 @@ use std::sync::Arc;
 #[derive(Default)]
 pub(super) struct ActivePools(BTreeMap<u128, PoolId>);
 
+/// Older formats leave leases in the pool that assigned them.
+fn migrates_leases(cluster: &Cluster) -> bool {
+    cluster.format >= FORMAT_LEASES_FOLLOW
+}
+
 pub(super) fn active_pools(cluster: &Cluster, pools: &PoolTable) -> ActivePools {
-    if cluster.format < FORMAT_LEASES_FOLLOW {
+    if !migrates_leases(cluster) {
         return ActivePools::default();
     }
+
     let active = pools.values().filter(|state| state.retired.is_none());
     ActivePools(
         active
@@ -54,10 +60,12 @@ pub(super) fn successor_of(
 
 /// The pools that now offer addresses that `source` has lost.
 fn successor_pools(pools: &PoolTable, active: &ActivePools, source: &PoolState) -> Vec<PoolId> {
-    let (old, geometry) = (&source.pool, &source.pool.geometry);
+    let old = &source.pool;
+    let geometry = &old.geometry;
     if source.retired.or(source.truncated).is_none() {
         return Vec::new();
     }
+
     let before_end = active.0.range(..=geometry.last_bits()).rev();
     let before_end = before_end.filter_map(|(_, id)| pools.get(id));
     let overlaps = |other: &&PoolState| {
@@ -70,6 +78,7 @@ fn successor_pools(pools: &PoolTable, active: &ActivePools, source: &PoolState) 
             && (successor.kind, successor.link) == (old.kind, old.link)
             && successor.geometry.length_bits() == geometry.length_bits()
     };
+
     before_end
         .take_while(overlaps)
         .filter(is_compatible)
@@ -86,6 +95,7 @@ pub(crate) fn prepare_successors(
     pools.dormant.clear();
     let active = active_pools(cluster, pools);
     let losing: Vec<PoolId> = pools.unsettled.iter().copied().collect();
+
     for id in losing {
         let Some(state) = pools.get(&id) else {
             continue;
@@ -94,12 +104,16 @@ pub(crate) fn prepare_successors(
         if successors.is_empty() {
             continue;
         }
-        let (mclt, autonomy, valid) = (state.mclt_max, state.autonomy_max, state.valid_max);
         let Some(lost_at) = state.retired.or(state.truncated) else {
             continue;
         };
+
+        let mclt = state.mclt_max;
+        let autonomy = state.autonomy_max;
+        let valid = state.valid_max;
         let limits = state.worst_case_limits();
         let relationship = state.pool.relationship;
+
         let next = if state.retired.is_some() {
             Some(0)
         } else {
@@ -109,6 +123,7 @@ pub(crate) fn prepare_successors(
         if let Some(state) = pools.get_mut(id) {
             state.sweep_from = sweep_from;
         }
+
         for successor in successors {
             let Some(state) = pools.get_mut(successor) else {
                 continue;
@@ -141,8 +156,11 @@ fn wait_for_former_partners(
     if old == new {
         return;
     }
+
     let mut members = before.clone();
     for (frontend, left) in &former.frontends {
+        // A frontend needs no entry if it is a partner of `new`, or left `new` no earlier than it
+        // lost these leases.
         let already_covered = match members.frontends.get(frontend) {
             Some(known) => known.is_none_or(|known| known >= left.unwrap_or(lost_at)),
             None => false,
@@ -155,6 +173,7 @@ fn wait_for_former_partners(
             sessions.former_partners.insert((new, frontend.clone()));
         }
     }
+
     if members != *before {
         sessions.relationships.insert(new, members);
     }
@@ -172,7 +191,10 @@ pub(super) fn migrate_lease(
         out.record_violation("the lease to migrate is missing");
         return;
     };
-    let (before, now) = (relationship_of(&lease.pool), relationship_of(&successor));
+
+    let before = relationship_of(&lease.pool);
+    let now = relationship_of(&successor);
+
     let lease = lease_in_pool(writer.pools, successor, &lease);
     let shared = Arc::new(lease.clone());
     if let Some(relationship) = now {

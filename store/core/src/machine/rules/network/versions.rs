@@ -35,6 +35,7 @@ pub(crate) fn save_written(cluster: &mut Cluster, wire: &v1::Network) {
         written.version = 0;
         Arc::new(written)
     });
+
     if cluster.written != written {
         cluster.written = written;
         cluster.touch(RowKey::Written);
@@ -81,6 +82,7 @@ impl ActiveNetwork {
 fn with_ids_of(concrete: &v1::Network, written: &v1::Network) -> v1::Network {
     let mut out = v1::Network::clone(written);
     out.version = concrete.version;
+
     let links: BTreeMap<&str, u32> = concrete
         .links
         .iter()
@@ -89,6 +91,7 @@ fn with_ids_of(concrete: &v1::Network, written: &v1::Network) -> v1::Network {
     for link in &mut out.links {
         link.id = links.get(link.name.as_str()).copied().unwrap_or(0);
     }
+
     let pools: BTreeMap<&str, u32> = concrete
         .pools
         .iter()
@@ -97,6 +100,7 @@ fn with_ids_of(concrete: &v1::Network, written: &v1::Network) -> v1::Network {
     for pool in &mut out.pools {
         pool.id = pools.get(pool.name.as_str()).copied().unwrap_or(0);
     }
+
     for relationship in &mut out.relationships {
         if let Some(numbered) = concrete
             .relationships
@@ -124,12 +128,13 @@ pub(crate) fn clear_ids(wire: &mut v1::Network) {
 
 /// Saves the configuration just applied, dropping the oldest versions beyond the limits.
 pub(crate) fn save_version(cluster: &mut Cluster, about: v1::VersionNote) {
-    if cluster.format < FORMAT_VERSIONS_KEPT {
+    if !keeps_versions(cluster) {
         return;
     }
     let Some(active) = ActiveNetwork::of(cluster) else {
         return;
     };
+
     let mut network = active.to_written();
     clear_ids(&mut network);
     let row = v1::VersionRow {
@@ -138,14 +143,20 @@ pub(crate) fn save_version(cluster: &mut Cluster, about: v1::VersionNote) {
         source: None,
     };
     cluster.versions.insert(network.version, row);
+
     let len = |row: &v1::VersionRow| row.encoded_len() - source_len(row);
     let mut bytes: usize = cluster.versions.values().map(len).sum();
-    while cluster.versions.len() > VERSIONS_MAX || bytes > BYTES_MAX && cluster.versions.len() > 1 {
+    while cluster.versions.len() > VERSIONS_MAX || (bytes > BYTES_MAX && cluster.versions.len() > 1)
+    {
         let Some(oldest) = cluster.versions.keys().next().copied() else {
             break;
         };
         bytes -= cluster.versions.remove(&oldest).map_or(0, |row| len(&row));
     }
+}
+
+fn keeps_versions(cluster: &Cluster) -> bool {
+    cluster.format >= FORMAT_VERSIONS_KEPT
 }
 
 fn source_len(row: &v1::VersionRow) -> usize {
@@ -157,6 +168,7 @@ pub(crate) fn save_source(cluster: &mut Cluster, source: &v1::NetworkSource) -> 
     if let Some(row) = cluster.versions.get_mut(&source.version) {
         row.source = Some(source.clone());
     }
+
     let sizes: Vec<_> = cluster
         .versions
         .iter()
@@ -177,7 +189,10 @@ pub(crate) fn save_source(cluster: &mut Cluster, source: &v1::NetworkSource) -> 
 /// Whether applying a completed configuration would leave the active one as it is. `active` is that one as written.
 #[must_use]
 pub fn is_same_network(active: v1::Network, new: &v1::Network) -> bool {
-    let (active, mut new) = (canonical(active), canonical(new.clone()));
+    let active = canonical(active);
+    let mut new = canonical(new.clone());
+
+    // An empty DUID means that the relationship keeps the one it has.
     for (new, active) in new.relationships.iter_mut().zip(&active.relationships) {
         if new.server_duid.is_empty() {
             new.server_duid.clone_from(&active.server_duid);
@@ -215,6 +230,9 @@ pub(crate) fn check_expected(cluster: &Cluster, expected: u64) -> Result<(), Net
         .next_back()
         .copied()
         .unwrap_or(current);
+
+    // Versions after the last one that an operator applied are automatic changes, which do not
+    // conflict.
     if expected == 0 || (applied..=current).contains(&expected) {
         return Ok(());
     }

@@ -80,7 +80,7 @@ pub(crate) fn free_returned(
             .get(range)
             .is_some_and(|r| r.used == RangeUse::Granted(epoch))
         {
-            free_range(pools, ranges, *range, true, out);
+            free_range(pools, ranges, *range, Reported::All, out);
         }
     }
 }
@@ -109,7 +109,7 @@ pub(crate) fn release_ranges_of(
         .collect();
 
     for range in &unused {
-        free_range(pools, ranges, *range, true, out);
+        free_range(pools, ranges, *range, Reported::All, out);
         if in_use.is_some() {
             ranges.mark_reopened(*range);
         }
@@ -122,12 +122,20 @@ fn has_reported_everything(session: &Session) -> bool {
     session.closed || (is_off(Mechanism::ClosedRanges) && session.superseded_by.is_some())
 }
 
-/// Removes a range's owner. `clean` means that it has reported all its leases in the range.
+/// Which of its leases in a range the owner has reported.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Reported {
+    All,
+    /// Some may be missing, so the range no longer allows adoption (R7).
+    PerhapsNotAll,
+}
+
+/// Removes a range's owner.
 pub(crate) fn free_range(
     pools: &PoolTable,
     ranges: &mut RangeTable,
     range: RangeId,
-    clean: bool,
+    reported: Reported,
     out: &mut Applied,
 ) {
     let (Some(state), Some(pool)) = (ranges.get(&range).copied(), pools.get(&range.pool)) else {
@@ -146,7 +154,7 @@ pub(crate) fn free_range(
         range,
         RangeState {
             used,
-            unclean: state.unclean || !clean,
+            unclean: state.unclean || reported == Reported::PerhapsNotAll,
             replaced: false,
             reopened: false,
         },

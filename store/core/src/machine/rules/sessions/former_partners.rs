@@ -4,7 +4,7 @@ use super::lifecycle::SessionWriter;
 use crate::machine::format::FORMAT_MEMBERSHIP;
 use crate::machine::outcome::Applied;
 use crate::machine::rules::deadlines::sessions::is_fully_expired_in;
-use crate::machine::rules::ranges::ownership::free_range;
+use crate::machine::rules::ranges::ownership::{Reported, free_range};
 use crate::machine::tables::Session;
 use leasehold_proto::types::{Epoch, FrontendId, LogIndex, RangeId, RelationshipId};
 
@@ -131,7 +131,7 @@ fn settle_session(
             .collect();
         *budget -= ranges.len();
         for range in ranges {
-            free_range(writer.pools, writer.ranges, range, true, out);
+            free_range(writer.pools, writer.ranges, range, Reported::All, out);
         }
 
         owns_ranges |= writer

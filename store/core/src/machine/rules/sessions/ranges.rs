@@ -7,7 +7,9 @@ use super::lifecycle::SessionWriter;
 use crate::machine::format::{FORMAT_GRADUAL_RELEASE, STEP_MAX};
 use crate::machine::outcome::Applied;
 use crate::machine::rules::deadlines::sessions::is_fully_expired;
-use crate::machine::rules::ranges::ownership::{free_range, release_ranges_of, set_closed};
+use crate::machine::rules::ranges::ownership::{
+    Reported, free_range, release_ranges_of, set_closed,
+};
 use crate::machine::tables::{RangeTable, Session};
 use leasehold_proto::time::ClusterTime;
 use leasehold_proto::types::{Epoch, RangeId};
@@ -120,7 +122,13 @@ impl SessionWriter<'_> {
 
         // The session may have left leases unreported, so the ranges no longer allow adoption (R7).
         for range in &expired {
-            free_range(self.pools, self.ranges, *range, false, out);
+            free_range(
+                self.pools,
+                self.ranges,
+                *range,
+                Reported::PerhapsNotAll,
+                out,
+            );
         }
         self.activity.counters.reopened += expired.len() as u64;
         expired.len()
