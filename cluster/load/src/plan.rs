@@ -24,7 +24,7 @@ const DURATION_DEFAULT: Duration = Duration::from_secs(10);
 /// Default time limit for an avalanche: ten times the initial Renew retransmission timeout.
 pub(crate) const AVALANCHE_DURATION_DEFAULT: Duration = Duration::from_secs(100);
 
-/// Default wait for outstanding responses at the end: enough for one or two retransmissions.
+/// Default wait for outstanding responses at the end: enough to retransmit a Solicit or Request, but not a Renew.
 const GRACE_DEFAULT: Duration = Duration::from_secs(5);
 
 /// The configuration of a load run.

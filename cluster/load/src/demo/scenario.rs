@@ -67,6 +67,9 @@ const RENEW_AFTER: Duration = Duration::from_secs(2);
 /// New clients renew too: a lease assigned just before a frontend is killed is known only to the client, until it
 /// renews and the store adopts it (R7).
 const NEWCOMERS_RENEW_AFTER: Duration = Duration::from_secs(6);
+/// How long the last responses may take. A client retransmits a lost Renew after about 10 s and again 20 s later, so it
+/// is too early to call it unserved before then. The run ends as soon as no client is waiting.
+const GRACE: Duration = Duration::from_secs(35);
 /// How long to wait for all leases to reach the store.
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(20);
 
@@ -240,6 +243,7 @@ fn renewing_clients(command: &DemoCommand, servers: &[SocketAddrV6], total: Dura
             renew_after: Some(RENEW_AFTER),
         },
         duration: total,
+        grace: GRACE,
         seed: 1,
         in_flight: None,
         // All clients start within a second, and their renewals are spread in the same way.
@@ -259,6 +263,7 @@ fn new_clients(command: &DemoCommand, servers: &[SocketAddrV6], total: Duration)
         },
         renews_when_due: true,
         duration: total,
+        grace: GRACE,
         seed: 2,
         in_flight: None,
         rate_per_sec: Some(f64::from(command.newcomers)),
