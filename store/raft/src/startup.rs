@@ -175,7 +175,7 @@ fn open_once(
         LogDb::open(&dir.log(), &config.limits)
     })?);
 
-    if let Some(what) = dir.condemned() {
+    if let Some(what) = dir.condemned()? {
         if what == REMOVED {
             return Err(StartError::Removed);
         }

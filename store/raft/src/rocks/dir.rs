@@ -171,9 +171,20 @@ impl DataDir {
     }
 
     /// The reason passed to [`Self::condemn`], if any.
-    #[must_use]
-    pub(crate) fn condemned(&self) -> Option<String> {
-        fs::read_to_string(self.root.join(CONDEMNED)).ok()
+    ///
+    /// # Errors
+    /// If the marker exists but cannot be read. The data must not be used in that case either.
+    pub(crate) fn condemned(&self) -> Result<Option<String>, DiskError> {
+        let path = self.root.join(CONDEMNED);
+        match fs::read(&path) {
+            Ok(reason) => Ok(Some(String::from_utf8_lossy(&reason).into_owned())),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+            Err(error) => Err(DiskError::system(
+                "reading the data directory's marker",
+                &path,
+                &error,
+            )),
+        }
     }
 
     fn current_name(&self) -> Result<Option<String>, DiskError> {
@@ -368,6 +379,21 @@ mod tests {
         fs::set_permissions(&old, Permissions::from_mode(0o1777)).unwrap();
         DataDir::open(&old).unwrap();
         assert_eq!(mode(&old), 0o1777);
+    }
+
+    #[test]
+    fn damaged_marker_still_condemns_the_data() {
+        let temp = tempfile::tempdir().unwrap();
+        let dir = DataDir::open(temp.path()).unwrap();
+        let marker = temp.path().join(CONDEMNED);
+        assert_eq!(dir.condemned().unwrap(), None);
+
+        fs::write(&marker, b"reverted \xff").unwrap();
+        assert!(dir.condemned().unwrap().is_some());
+
+        fs::remove_file(&marker).unwrap();
+        fs::create_dir(&marker).unwrap();
+        assert!(dir.condemned().is_err());
     }
 
     #[test]
