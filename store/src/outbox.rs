@@ -18,7 +18,7 @@ use crate::replica::Replica;
 const LEADER_LEASE: Duration = Duration::from_secs(2);
 const BACKOFF_MIN: Duration = Duration::from_millis(500);
 const BACKOFF_MAX: Duration = Duration::from_secs(30);
-/// Minimum interval between journal events of one kind for a destination.
+/// Minimum interval between events of one kind for a destination.
 const EVENT_INTERVAL: Duration = Duration::from_secs(600);
 
 #[derive(Clone)]
@@ -118,7 +118,7 @@ impl Backoff {
     }
 }
 
-/// Keeps a failing destination from flooding the journal.
+/// Keeps a failing destination from flooding the event log.
 #[derive(Default)]
 pub(crate) struct EventLimit(BTreeMap<&'static str, LocalTime>);
 

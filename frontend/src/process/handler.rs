@@ -633,7 +633,7 @@ fn record_count(message: &FromStore) -> usize {
             chunk.leases.len() + chunk.ranges.len() + chunk.hosts.len() + chunk.registrations.len()
         }
         FromStore::Entry(entry) => entry.events.len(),
-        FromStore::Lookup { leases, .. } => leases.len(),
+        FromStore::ClientLeases { leases, .. } => leases.len(),
         _ => 0,
     }
 }

@@ -179,7 +179,7 @@ impl Reporter {
                 }
                 Notification::RangeGranted(pool) => tracing::debug!(%pool, "a range was granted"),
                 Notification::Relays { .. }
-                | Notification::LookedUp { .. }
+                | Notification::Fetched { .. }
                 | Notification::MayAdmit { .. }
                 | Notification::ReplayComplete
                 | Notification::CaughtUp

@@ -496,7 +496,7 @@ impl Worker {
         }
     }
 
-    /// Records an event in the journal. Returns false if the rate limit suppressed it.
+    /// Records an event in the event log. Returns false if the rate limit suppressed it.
     fn report(
         &mut self,
         replica: &mut Replica,

@@ -9,7 +9,7 @@
 mod apply;
 mod audit_queue;
 pub(crate) mod dns;
-pub(crate) mod journal;
+pub(crate) mod events;
 pub(crate) mod lookups;
 pub(crate) mod node_file;
 pub(crate) mod outbound;

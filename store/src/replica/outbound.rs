@@ -156,7 +156,7 @@ fn records(message: &FromStore) -> usize {
             chunk.leases.len() + chunk.ranges.len() + chunk.registrations.len() + chunk.hosts.len()
         }
         FromStore::Entry(entry) => entry.events.len(),
-        FromStore::Lookup { leases, .. } => leases.len(),
+        FromStore::ClientLeases { leases, .. } => leases.len(),
         FromStore::QueryResults(results) => results.len(),
         FromStore::Welcome(_)
         | FromStore::Refused(_)

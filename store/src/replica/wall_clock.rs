@@ -1,4 +1,4 @@
-//! Derives the store's [`WallClock`] from the journal, in which each event has the time on both clocks.
+//! Derives the store's [`WallClock`] from the event log, in which each event has the time on both clocks.
 //!
 //! Their difference changes only between leaders, or when the leader's wall clock is stepped.
 
@@ -29,7 +29,7 @@ impl Replica {
             .map(|(_, event)| event)
             .filter(|event| event.unix_ms > 0);
 
-        // The oldest event stands in for the readings that the journal has dropped.
+        // The oldest event stands in for the readings that the event log has dropped.
         self.wall_clock = events
             .enumerate()
             .filter(|(position, event)| *position == 0 || is_reading(event))

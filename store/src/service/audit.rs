@@ -169,11 +169,11 @@ pub(crate) struct AuditedCall {
     replica: SharedReplica,
     pub(super) record: AuditRecord,
     pub(crate) caller: Caller,
-    /// The caller's name, for the journal.
+    /// The caller's name, for the event log.
     pub(crate) by: String,
 }
 
-/// The caller's name, for the journal.
+/// The caller's name, for the event log.
 pub(crate) fn by(caller: &Caller) -> String {
     match caller.identity() {
         Some(identity) => format!("by {}", identity.name()),

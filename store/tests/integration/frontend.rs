@@ -251,7 +251,7 @@ impl Frontend {
             FromStore::Refused(refused) => self.on_refused(&refused),
             FromStore::Traces(traces) => self.traces = traces,
             FromStore::Welcome(_)
-            | FromStore::Lookup { .. }
+            | FromStore::ClientLeases { .. }
             | FromStore::Inquire(_)
             | FromStore::Referral(_)
             | FromStore::JournalRequest(_)

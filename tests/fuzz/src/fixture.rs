@@ -331,7 +331,7 @@ impl Fixture {
                         self.pending.push_back(batch);
                     }
                 }
-                ToStore::Lookup { link, duid } => self.lookups.push_back((link, duid)),
+                ToStore::FetchClient { link, duid } => self.lookups.push_back((link, duid)),
                 ToStore::Hello(_)
                 | ToStore::JournalBatch(_)
                 | ToStore::Heartbeat(_)
@@ -482,7 +482,7 @@ impl Fixture {
         };
         self.store_inputs += leases.len() as u64;
         let leases = leases.into_iter().map(Arc::new).collect();
-        self.apply(FromStore::Lookup {
+        self.apply(FromStore::ClientLeases {
             link,
             duid,
             leases,

@@ -89,9 +89,9 @@ pub struct Counters {
     pub advertises: u64,
     /// Replies sent, Addr-reg-replies included.
     pub replies: u64,
-    /// Answers by cause, at [`Cause::index`]. Excludes answers that waited for a lookup.
+    /// Answers by cause, at [`Cause::index`]. Excludes answers that waited for a fetch.
     pub answered: [u64; Cause::ALL.len()],
-    /// Messages held for a possible takeover or a pending lookup.
+    /// Messages held for a possible takeover or a pending fetch.
     pub held: u64,
     /// Held messages evicted by newer ones.
     pub held_dropped: u64,

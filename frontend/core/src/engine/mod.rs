@@ -214,9 +214,9 @@ impl Engine {
                 Notification::Relays { frontend } => {
                     self.handler(now, replies).on_status_change(frontend, None)
                 }
-                Notification::LookedUp { link, duid } => {
-                    self.handler(now, replies).on_lookup(*link, duid.as_bytes())
-                }
+                Notification::Fetched { link, duid } => self
+                    .handler(now, replies)
+                    .on_fetched(*link, duid.as_bytes()),
                 Notification::MayAdmit { message } => {
                     self.handler(now, replies).on_may_admit(*message)
                 }

@@ -17,7 +17,7 @@ pub struct Settings {
 /// Limits on the memory and work that packets can cause. They are not part of the network configuration.
 #[derive(Debug, Clone, Copy)]
 pub struct Limits {
-    /// Maximum messages held for a possible takeover or a pending lookup.
+    /// Maximum messages held for a possible takeover or a pending fetch.
     pub held_messages_max: usize,
     /// Maximum updates per batch to the store. At least 1.
     pub updates_per_batch_max: usize,

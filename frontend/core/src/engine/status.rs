@@ -14,7 +14,7 @@ use leasehold_proto::types::{Prefix, nearest};
 pub struct EngineStatus {
     /// Leases, ranges and the session.
     pub leases: LeasesStatus,
-    /// Messages held for a possible takeover or a pending lookup.
+    /// Messages held for a possible takeover or a pending fetch.
     pub held_messages: usize,
     /// Replies waiting for the store to commit their leases (FO-903).
     pub pending_replies: usize,

@@ -219,9 +219,9 @@ impl Ledger {
                 | ToStore::Referral(_)
                 | ToStore::Denied(_)
                 | ToStore::JournalBatch(_) => {}
-                ToStore::Lookup { link, duid } => {
+                ToStore::FetchClient { link, duid } => {
                     let (link, duid) = (*link, duid.clone());
-                    call.send(FromStore::Lookup {
+                    call.send(FromStore::ClientLeases {
                         link,
                         duid,
                         leases: vec![],

@@ -91,7 +91,7 @@ async fn messages_go_both_ways_in_order() {
         }
         for number in 0..COUNT {
             let duid = leasehold_proto::types::Duid::new(&number.to_be_bytes()).unwrap();
-            let expected = ToStore::Lookup {
+            let expected = ToStore::FetchClient {
                 link: leasehold_proto::types::LinkId(1),
                 duid,
             };
@@ -102,7 +102,7 @@ async fn messages_go_both_ways_in_order() {
     for number in 0..COUNT {
         let duid = leasehold_proto::types::Duid::new(&number.to_be_bytes()).unwrap();
         sender
-            .send(ToStore::Lookup {
+            .send(ToStore::FetchClient {
                 link: leasehold_proto::types::LinkId(1),
                 duid,
             })

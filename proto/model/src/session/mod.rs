@@ -46,7 +46,7 @@ pub enum ToStore {
     /// Sent every 200 ms.
     Heartbeat(Heartbeat),
     /// Requests the leases of a client that this frontend has not loaded yet.
-    Lookup { link: LinkId, duid: Duid },
+    FetchClient { link: LinkId, duid: Duid },
     /// Requests the hosts with these keys, and their reservations, ahead of the load.
     HostRequest {
         tag: v1::QueryTag,
@@ -261,8 +261,8 @@ pub enum FromStore {
     },
     /// Liveness of a frontend in one of this session's relationships, including the recipient.
     Liveness(Liveness),
-    /// Answers a Lookup.
-    Lookup {
+    /// Answers [`ToStore::FetchClient`].
+    ClientLeases {
         link: LinkId,
         duid: Duid,
         /// All leases of the client on this link.

@@ -128,7 +128,7 @@ pub enum Command {
     HookResults(v1::HookResults),
     /// Creates, uses or revokes a token, or revokes certificates.
     Credentials(Box<v1::ChangeCredentials>),
-    /// Adds events to the journal.
+    /// Adds events to the event log.
     RecordEvents(Vec<v1::EventRow>),
     /// Adds calls or their results to the audit log.
     RecordCalls(Vec<v1::AuditRecord>),

@@ -50,7 +50,7 @@ pub use replica::withheld::Withheld;
 pub use replica::{Machine, invariants};
 pub use rules::changes::RENEWAL_STEP_MS;
 pub use rules::hosts::edit::{HOSTS_MAX, HOSTS_PER_COMMAND};
-pub use rules::hosts::lookup::{Renumbered, check_store_hosts};
+pub use rules::hosts::find::{Renumbered, check_store_hosts};
 pub use rules::hosts::obstacles::Obstacle;
 pub use rules::leases::adoption::Promiser;
 pub use rules::names::{NAMES_PER_BATCH, NameJob};

@@ -99,7 +99,7 @@ pub enum Outcome {
     Names(u32),
     /// The number of events discarded, or `None` if there was no such hook.
     HookRemoved(Option<u64>),
-    /// The journal events, audit records, or a hook's settings or results were stored.
+    /// The events, audit records, or a hook's settings or results were stored.
     Recorded,
     /// Draining was turned on or off.
     Drained {

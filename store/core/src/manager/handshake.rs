@@ -418,13 +418,13 @@ impl SessionManager {
                 };
                 self.out.push(ManagerOutput::Send(id, response));
             }
-            ToStore::Lookup { link, duid } => {
+            ToStore::FetchClient { link, duid } => {
                 // Omit leases of other relationships: the frontend would receive no updates for them.
                 let leases = machine
                     .leases_of_client(link, &duid)
                     .filter(|lease| machine.pool_concerns(lease.pool, &frontend))
                     .collect();
-                let response = FromStore::Lookup {
+                let response = FromStore::ClientLeases {
                     link,
                     duid,
                     leases,

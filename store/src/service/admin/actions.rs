@@ -250,7 +250,7 @@ impl AdminService {
         }
     }
 
-    /// Lists the journal. Unless stale data is acceptable, it includes all events that this leader has recorded.
+    /// Lists the event log. Unless stale data is acceptable, it includes all events that this leader has recorded.
     pub(super) async fn events(
         &self,
         request: v1::ListEventsRequest,

@@ -511,7 +511,7 @@ impl AdminService {
             }
         }
 
-        // Full requests are part of a large import. Only log them, so that they do not flood the journal.
+        // Full requests are part of a large import. Only log them, so that they do not flood the event log.
         if names.len() == HOSTS_PER_COMMAND {
             tracing::info!(
                 event = "hosts_changed",

@@ -38,7 +38,7 @@ impl AdminService {
             .count();
         tracing::info!(event = "leases_imported", "{imported} leases imported {by}");
 
-        // Record an event only for the last batch, so that a large import does not flood the journal.
+        // Record an event only for the last batch, so that a large import does not flood the event log.
         if results.len() < HOSTS_PER_COMMAND {
             let what = if request.replace {
                 "imported, in place of others"

@@ -8,7 +8,7 @@ use tonic::Status;
 use super::audit::summarize;
 use super::{AdminService, errors};
 
-/// Describes a request for the audit log and the journal.
+/// Describes a request for the audit log and the event log.
 pub(super) fn subject(request: &v1::OverrideWaitRequest) -> String {
     let mut options = Vec::new();
     for (option, pools) in [

@@ -12,7 +12,7 @@ use tonic::Status;
 
 use super::{AdminService, errors, pools};
 use crate::replica::Replica;
-use crate::replica::journal::event_info;
+use crate::replica::events::event_info;
 use crate::service::streams::{acquire_permit, require_current, require_own_label, send};
 
 /// Maximum number of events per chunk.
@@ -97,7 +97,7 @@ fn events_after(replica: &Replica, after: u64) -> Result<v1::EventPiece, Status>
             .next()
             .map_or(0, |(next, _)| next)
     };
-    // Fail if the caller's last event is missing from the journal, unless it was the one just before the oldest.
+    // Fail if the caller's last event is missing from the event log, unless it was the one just before the oldest.
     // Numbers jump at a restore, and those in between belong to the old cluster.
     if after > 0 && next(after - 1) > after && next(0) - 1 != after {
         return Err(match next(0) {

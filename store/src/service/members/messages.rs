@@ -1,4 +1,4 @@
-//! Journal events, audit subjects and warnings for membership changes.
+//! Events, audit subjects and warnings for membership changes.
 
 use leasehold_proto::v1;
 use leasehold_store_raft::{Change, ChangeError};

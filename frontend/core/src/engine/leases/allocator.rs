@@ -79,7 +79,7 @@ impl Allocator<'_> {
         {
             return Err(NoLease::Unavailable);
         }
-        // A lookup finds a client's leases, but not those of its line.
+        // A fetch finds a client's leases, but not those of its line.
         if ia.line.is_some() && !self.session.is_loaded() {
             return Err(NoLease::Unavailable);
         }

@@ -233,8 +233,8 @@ pub enum Notification {
     },
     /// All leases are loaded.
     Loaded,
-    /// A client lookup has completed.
-    LookedUp { link: LinkId, duid: Duid },
+    /// A client's leases have been fetched.
+    Fetched { link: LinkId, duid: Duid },
     /// The client's host has arrived, or its leases have been handed over. `message` is the key of its held message.
     MayAdmit { message: u64 },
     /// The store reported whether a pool is exhausted.

@@ -3,7 +3,7 @@
 //! Start reading at `coordinator`. Each layer uses only those below it:
 //!
 //! 1. `coordinator`: `Leases`, which owns the parts and runs the operations that span several of them.
-//! 2. `allocator` (new leases), `fixed` (R10), `claims` (R7), `limits`, `lookup`, `handover` and `journal` (R12); and
+//! 2. `allocator` (new leases), `fixed` (R10), `claims` (R7), `limits`, `fetch`, `handover` and `journal` (R12); and
 //!    for operators, `status`, `usage`, `scan`, `relays` and `shared_lines`.
 //! 3. `table`: all changes to lease records.
 //! 4. `session`: the connection, lifecycle and time bounds (R4, R6), and the partners' status.
@@ -18,12 +18,12 @@ mod claims;
 mod coordinator;
 mod dirty;
 mod effects;
+mod fetch;
 mod fixed;
 mod handover;
 mod invariants;
 mod journal;
 mod limits;
-mod lookup;
 mod own_network;
 mod previous;
 mod ranges;

@@ -46,7 +46,7 @@ impl From<&FromStore> for v1::StoreMessage {
                 successor_ended: *successor_ended,
             }),
             FromStore::Liveness(l) => store_message::Body::Liveness(l.into()),
-            FromStore::Lookup {
+            FromStore::ClientLeases {
                 link,
                 duid,
                 leases,
@@ -112,7 +112,7 @@ impl TryFrom<&v1::StoreMessage> for FromStore {
             },
             store_message::Body::Liveness(l) => Self::Liveness(l.try_into()?),
             store_message::Body::Lookup(l) => match &l.inquiry {
-                None => Self::Lookup {
+                None => Self::ClientLeases {
                     link: LinkId(l.link),
                     duid: Duid::new(&l.duid)?,
                     leases: leases_from_wire(&l.leases)?,

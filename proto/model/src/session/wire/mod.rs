@@ -52,7 +52,7 @@ mod tests {
         assert!(LeaseUpdate::try_from(&update).is_err());
     }
 
-    /// Older releases decode an inquiry as a client lookup or an empty lookup response.
+    /// Older releases decode an inquiry as a fetch or an empty response to one.
     #[test]
     fn fo_110_inquiry_encoding_is_backward_compatible() {
         let binding = BindingKey {

@@ -24,7 +24,7 @@ impl From<&ToStore> for v1::FrontendMessage {
             ToStore::Batch(b) => frontend_message::Body::Batch(b.as_ref().into()),
             ToStore::JournalBatch(b) => frontend_message::Body::JournalBatch(b.as_ref().into()),
             ToStore::Heartbeat(h) => frontend_message::Body::Heartbeat(h.into()),
-            ToStore::Lookup { link, duid } => frontend_message::Body::Lookup(v1::Lookup {
+            ToStore::FetchClient { link, duid } => frontend_message::Body::Lookup(v1::Lookup {
                 link: link.0,
                 duid: duid.as_bytes().to_vec(),
                 inquiry: None,
@@ -75,7 +75,7 @@ impl TryFrom<&v1::FrontendMessage> for ToStore {
             frontend_message::Body::JournalBatch(b) => Self::JournalBatch(Arc::new(b.try_into()?)),
             frontend_message::Body::Heartbeat(h) => Self::Heartbeat(h.try_into()?),
             frontend_message::Body::Lookup(l) => match &l.inquiry {
-                None => Self::Lookup {
+                None => Self::FetchClient {
                     link: LinkId(l.link),
                     duid: Duid::new(&l.duid)?,
                 },

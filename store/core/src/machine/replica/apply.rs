@@ -251,7 +251,7 @@ impl Machine {
             Command::RemoveHook(name) => self.hooks.remove(name),
             Command::HookResults(results) => self.hooks.apply_results(results, self.cluster.time),
             Command::RecordEvents(events) => self
-                .journal
+                .event_log
                 .record(events, self.cluster.successor_since_unix_ms),
             Command::RecordSample(sample) => self.samples.record(sample),
             Command::RecordCalls(records) => self

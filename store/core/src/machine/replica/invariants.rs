@@ -3,7 +3,7 @@
 use super::Machine;
 use crate::machine::error::InvariantError;
 use crate::machine::format::{FORMAT_GRADUAL_RELEASE, STEP_MAX};
-use crate::machine::rules::hosts::lookup;
+use crate::machine::rules::hosts::find;
 use crate::machine::rules::ranges::random::first_random_index;
 use crate::machine::tables::{RangeUse, ReservationRecord};
 use leasehold_model::host::Access;
@@ -192,8 +192,8 @@ impl Machine {
                 .iter()
                 .flat_map(|network| &network.hosts),
         ) {
-            if lookup::host_named(&self.cluster, &self.hosts, &host.name) != Some(host)
-                || lookup::host_with(&self.cluster, &self.hosts, &host.key) != Some(host)
+            if find::host_named(&self.cluster, &self.hosts, &host.name) != Some(host)
+                || find::host_with(&self.cluster, &self.hosts, &host.key) != Some(host)
             {
                 return Err(InvariantError::HostNotFound(host.name.to_string()));
             }
@@ -245,7 +245,7 @@ impl Machine {
         let faults = [
             (!access_valid, "has an access that does not fit its state"),
             (
-                lookup::host_with(&self.cluster, &self.hosts, key)
+                find::host_with(&self.cluster, &self.hosts, key)
                     .is_none_or(|host| !host.fixed.contains(&shared.prefix)),
                 "is not its host's",
             ),

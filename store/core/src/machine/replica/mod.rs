@@ -34,8 +34,9 @@ use super::rules::ranges::selection::RangeAllocator;
 use super::rules::registrations::Registrar;
 use super::rules::sessions::lifecycle::SessionWriter;
 use super::tables::{
-    Activity, AuditLog, Cluster, Credentials, HookTable, HostTable, Journal, LeaseTable, NameTable,
-    PoolTable, RangeTable, RegistrationTable, ReservationTable, Samples, SessionTable, Timers,
+    Activity, AuditLog, Cluster, Credentials, EventLog, HookTable, HostTable, LeaseTable,
+    NameTable, PoolTable, RangeTable, RegistrationTable, ReservationTable, Samples, SessionTable,
+    Timers,
 };
 
 /// The replicated state.
@@ -52,7 +53,7 @@ pub struct Machine {
     dns: NameTable,
     timers: Timers,
     activity: Activity,
-    journal: Journal,
+    event_log: EventLog,
     audit: AuditLog,
     samples: Samples,
     credentials: Credentials,

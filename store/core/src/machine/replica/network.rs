@@ -3,7 +3,7 @@
 use super::Machine;
 use crate::machine::format::{FORMAT_POOL_WAITS, STEP_MAX};
 use crate::machine::outcome::{Applied, Audience, NetworkRefusal, Outcome, invalid};
-use crate::machine::rules::hosts::lookup::{self, Renumbered};
+use crate::machine::rules::hosts::find::{self, Renumbered};
 use crate::machine::rules::hosts::{edit, renumber};
 use crate::machine::rules::network::acceptance::{parse_unnumbered, parse_written};
 use crate::machine::rules::network::consequences::Preview;
@@ -159,7 +159,7 @@ impl Machine {
     /// # Errors
     /// Lists the hosts that clash or would become invalid.
     pub fn fit_hosts(&self, network: &Network) -> Result<Renumbered, NetworkRefusal> {
-        lookup::check_file_hosts(&self.cluster, &self.hosts, &self.reservations, network)?;
+        find::check_file_hosts(&self.cluster, &self.hosts, &self.reservations, network)?;
         renumber::plan(&self.hosts, self.cluster.network.as_deref(), network)
     }
 

@@ -6,7 +6,7 @@ use crate::machine::outcome::{Audience, NetworkRefusal};
 use crate::machine::rules::deadlines::leases::lease_deadline;
 use crate::machine::rules::deadlines::sessions::admits;
 use crate::machine::rules::hosts::obstacles::Obstacle;
-use crate::machine::rules::hosts::{fixed_leases, lookup};
+use crate::machine::rules::hosts::{find, fixed_leases};
 use crate::machine::rules::import::import_result;
 use crate::machine::rules::leases::adoption::{self, Promiser};
 use crate::machine::rules::membership;
@@ -359,13 +359,13 @@ impl Machine {
     /// Finds a host by name, in the store or the network file.
     #[must_use]
     pub fn host_named(&self, name: &str) -> Option<&Arc<Host>> {
-        lookup::host_named(&self.cluster, &self.hosts, name)
+        find::host_named(&self.cluster, &self.hosts, name)
     }
 
     /// Finds a host by key, in the store or the network file.
     #[must_use]
     pub fn host_with(&self, key: &HostKey) -> Option<&Arc<Host>> {
-        lookup::host_with(&self.cluster, &self.hosts, key)
+        find::host_with(&self.cluster, &self.hosts, key)
     }
 
     /// The stored answer to a client's lookup.
@@ -451,7 +451,7 @@ impl Machine {
     /// The number of the latest event; 0 if there is none.
     #[must_use]
     pub fn last_event(&self) -> u64 {
-        self.journal.last_number()
+        self.event_log.last_number()
     }
 
     /// Events with lower numbers were recorded before a restore or a loss of data.
@@ -462,7 +462,7 @@ impl Machine {
 
     /// The events after `number`, oldest first.
     pub fn events_after(&self, number: u64) -> impl Iterator<Item = (u64, &EventRow)> {
-        self.journal
+        self.event_log
             .range((Bound::Excluded(number), Bound::Unbounded))
             .map(|(number, event)| (*number, event))
     }

@@ -103,7 +103,7 @@ impl Machine {
         add_keys(keys, RowKey::Version, self.cluster.versions.take_changed());
         add_keys(keys, RowKey::Host, self.hosts.take_changed());
         add_keys(keys, RowKey::Reservation, self.reservations.take_changed());
-        add_keys(keys, RowKey::Event, self.journal.take_changed());
+        add_keys(keys, RowKey::Event, self.event_log.take_changed());
         add_keys(keys, RowKey::Name, self.dns.take_changed());
         add_keys(keys, RowKey::Audit, self.audit.take_changed());
         add_keys(
@@ -162,7 +162,7 @@ impl Machine {
                     .map(|record| RowKey::Reservation(record.shared.prefix)),
             )
             .chain([RowKey::Handover])
-            .chain(self.journal.keys().map(|k| RowKey::Event(*k)))
+            .chain(self.event_log.keys().map(|k| RowKey::Event(*k)))
             .chain(self.dns.keys().map(|k| RowKey::Name(*k)))
             .chain(self.audit.keys().map(|k| RowKey::Audit(*k)))
             .chain(
@@ -254,7 +254,7 @@ impl Machine {
                 .encode_to_vec(),
             RowKey::Version(number) => self.cluster.versions.get(&number)?.encode_to_vec(),
             RowKey::Name(address) => self.dns.get(&address)?.encode_to_vec(),
-            RowKey::Event(number) => self.journal.get(&number)?.encode_to_vec(),
+            RowKey::Event(number) => self.event_log.get(&number)?.encode_to_vec(),
             RowKey::Sample(number) => self.samples.get(&number)?.encode_to_vec(),
             RowKey::Audit(number) => self.audit.get(&number)?.encode_to_vec(),
             RowKey::Quarantine(prefix) => v1::QuarantineRow {
@@ -430,7 +430,7 @@ impl Machine {
             }
             RowKey::Version(number) => self.cluster.versions.load(number, decode(value)?),
             RowKey::Name(address) => self.dns.load(address, decode(value)?),
-            RowKey::Event(number) => self.journal.load(number, decode(value)?),
+            RowKey::Event(number) => self.event_log.load(number, decode(value)?),
             RowKey::Sample(number) => self.samples.load(number, decode(value)?),
             RowKey::Audit(number) => self.audit.load(number, decode(value)?),
             RowKey::Quarantine(prefix) => {

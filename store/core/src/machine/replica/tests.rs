@@ -3,7 +3,7 @@
 use super::{Machine, invariants};
 use crate::machine::command::{Command, CommandBatch};
 use crate::machine::error::InvariantError;
-use crate::machine::tables::journal::{EVENTS_MAX, RECORDS_MAX, SAMPLES_MAX};
+use crate::machine::tables::events::{EVENTS_MAX, RECORDS_MAX, SAMPLES_MAX};
 use leasehold_proto::lifetimes::Timing;
 use leasehold_proto::time::ClusterTime;
 use leasehold_proto::types::{LogIndex, PoolId};

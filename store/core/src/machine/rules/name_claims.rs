@@ -1,6 +1,6 @@
 //! Checks the name in a lease against the host reservations, which may have changed since the lease was reported.
 
-use super::hosts::lookup::host_with;
+use super::hosts::find::host_with;
 use crate::machine::tables::{Cluster, HostTable, ReservationTable};
 use leasehold_model::host::Host;
 use leasehold_model::network::Network;

@@ -42,13 +42,13 @@ fn lookup_returns_only_leases_of_own_relationships() {
     let mut leases_for = |n| {
         w.send(
             id(n),
-            ToStore::Lookup {
+            ToStore::FetchClient {
                 link,
                 duid: duid.clone(),
             },
         );
         let answers = w.take(id(n)).into_iter().find_map(|m| match m {
-            FromStore::Lookup { leases, .. } => Some(leases.len()),
+            FromStore::ClientLeases { leases, .. } => Some(leases.len()),
             _ => None,
         });
         answers.expect("a lookup response")

@@ -265,13 +265,13 @@ fn a_lookup_is_answered_from_the_machine() {
     let binding = w.promise(2).binding;
     w.send(
         id(2),
-        ToStore::Lookup {
+        ToStore::FetchClient {
             link: binding.link,
             duid: binding.duid.clone(),
         },
     );
     let messages = w.take(id(2));
-    let [FromStore::Lookup { leases, index, .. }] = &messages[..] else {
+    let [FromStore::ClientLeases { leases, index, .. }] = &messages[..] else {
         panic!("{messages:?}")
     };
     assert!(leases.len() == 1 && leases[0].prefix == World::address(2));

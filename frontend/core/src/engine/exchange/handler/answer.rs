@@ -23,7 +23,7 @@ use crate::engine::exchange::reply::pending::ReplyMeta;
 use crate::engine::exchange::reply::{encode, legacy};
 use crate::engine::exchange::responder::attempt::Attempt;
 use crate::engine::exchange::responder::hold_queue::WaitReason;
-use crate::engine::exchange::responder::rule::{Deferral, Hold};
+use crate::engine::exchange::responder::rule::{Deferral, HoldReason};
 use crate::engine::exchange::responder::selection::{Claim, Selection, other_servers};
 use crate::engine::leases::{Leases, NoLease, ReplyEffects};
 use leasehold_model::network::auto::configured_name;
@@ -127,7 +127,7 @@ impl<'e> Handler<'e> {
                 | Trigger::Deferred {
                     deferral:
                         Deferral {
-                            hold: Hold::CatchUp,
+                            hold: HoldReason::CatchUp,
                             ..
                         },
                     ..

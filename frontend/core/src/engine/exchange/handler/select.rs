@@ -11,7 +11,9 @@ use crate::engine::exchange::message::Sender;
 use crate::engine::exchange::responder::attempt::{Attempt, message_key};
 use crate::engine::exchange::responder::hold_queue::{HoldOutcome, WaitReason};
 use crate::engine::exchange::responder::offers::{Incoming, offered_by};
-use crate::engine::exchange::responder::rule::{Deferral, Hold, Rule, Verdict, partner_assigns};
+use crate::engine::exchange::responder::rule::{
+    Deferral, HoldReason, Rule, Verdict, partner_assigns,
+};
 use crate::engine::exchange::responder::selection::{
     Claim, ClientIdentity, Decision, Selection, choose_server, decide,
 };
@@ -152,7 +154,7 @@ impl Handler<'_> {
         let (hold, cause) = match rule.evaluate(held, expired) {
             Verdict::Answer(cause) => (None, Some(cause)),
             Verdict::Delay(hold, cause) => (Some(hold), Some(cause)),
-            Verdict::Defer => (Some(Hold::Standby), None),
+            Verdict::Defer => (Some(HoldReason::Standby), None),
             Verdict::Drop => {
                 self.exchange.unanswered.forget(key);
                 return Err(Discard::NotOurs);
@@ -161,7 +163,7 @@ impl Handler<'_> {
         claim.went_unanswered = cause.is_some_and(|cause| rule.partner_missed(cause));
 
         if let Some(hold) = hold {
-            if hold == Hold::Standby {
+            if hold == HoldReason::Standby {
                 let bucket = || topology.bucket_key(server).bucket(client);
                 self.trace
                     .note(|| format!("bucket {}: the partner is preferred and is up", bucket()));
@@ -176,7 +178,7 @@ impl Handler<'_> {
                 {
                     true
                 }
-                Some(_) => hold == Hold::Standby,
+                Some(_) => hold == HoldReason::Standby,
                 None => held.is_some_and(|held| held.hold == hold),
             };
 
@@ -194,7 +196,7 @@ impl Handler<'_> {
 
         // If there was no room to hold the message, it is answered now, unless it is the partner's.
         claim.cause = Some(cause.ok_or(Discard::NotOurs)?);
-        if self.hold_for_lookup(&claim, message, packet) {
+        if self.hold_for_fetch(&claim, message, packet) {
             return Ok(None);
         }
 
@@ -203,9 +205,9 @@ impl Handler<'_> {
         Ok(Some(claim))
     }
 
-    /// Looks up an unknown client in the store while leases are loading. Returns whether the message is held for the
+    /// Fetches an unknown client from the store while leases are loading. Returns whether the message is held for the
     /// result.
-    fn hold_for_lookup(
+    fn hold_for_fetch(
         &mut self,
         Claim { at, key, .. }: &Claim<'_>,
         message: &ClientMessage<'_>,
@@ -226,19 +228,19 @@ impl Handler<'_> {
         }
 
         let link = at.link_id();
-        if !self.leases.lookup_pending_or_request(link, duid) {
+        if !self.leases.awaits_fetch(link, duid) {
             return false;
         }
 
         if matches!(
             self.exchange.hold_queue.find(*key),
-            Some((_, WaitReason::Lookup(_)))
+            Some((_, WaitReason::Fetch(_)))
         ) {
             return true;
         }
 
         let client = self.leases.records().client_hash(link, duid);
-        self.hold(*key, WaitReason::Lookup(client), packet)
+        self.hold(*key, WaitReason::Fetch(client), packet)
     }
 
     /// Holds a message. Returns whether there was room.

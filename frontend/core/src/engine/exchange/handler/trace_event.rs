@@ -13,7 +13,7 @@ use crate::engine::exchange::allocate::context::Context;
 use crate::engine::exchange::allocate::plan::{IaAnswer, LeaseEntry, Plan, Status};
 use crate::engine::exchange::locate::LinkSource;
 use crate::engine::exchange::responder::hold_queue::WaitReason;
-use crate::engine::exchange::responder::rule::{Deferral, Hold};
+use crate::engine::exchange::responder::rule::{Deferral, HoldReason};
 use crate::engine::leases::{Leases, NoLease, Owner};
 use crate::engine::packet::Packet;
 use crate::engine::trace::{ARRIVED, TracedMessage, add_note};
@@ -52,13 +52,13 @@ pub(super) const fn trigger_code(trigger: &Trigger<'_>) -> &'static str {
     match trigger {
         Trigger::Arrived => ARRIVED,
         Trigger::Deferred { deferral, expired } => match deferral.hold {
-            Hold::Standby if *expired => "partner-had-two-seconds",
-            Hold::Contested | Hold::Takeover if *expired => "partner-gave-no-sign",
-            Hold::CatchUp => "caught-up",
+            HoldReason::Standby if *expired => "partner-had-two-seconds",
+            HoldReason::Contested | HoldReason::Takeover if *expired => "partner-gave-no-sign",
+            HoldReason::CatchUp => "caught-up",
             _ => "judged-anew",
         },
         Trigger::Admitted => "outside-system",
-        Trigger::LookedUp => "looked-up",
+        Trigger::Fetched => "looked-up",
         Trigger::RetryClaims => "asked-anew",
         Trigger::Decided => "decided",
         Trigger::Undecided => "undecided-in-time",
@@ -113,14 +113,14 @@ pub(super) fn server(event: &mut TraceEvent, relationship: &Relationship) {
 pub(super) fn wait_reason(event: &mut TraceEvent, waiting: &WaitReason) {
     let (reason, text) = match waiting {
         WaitReason::Partner(Deferral {
-            hold: Hold::Standby,
+            hold: HoldReason::Standby,
             partner: Some(partner),
             ..
         }) => (
             "partner",
             format!("waiting up to two seconds for partner {partner} to respond"),
         ),
-        WaitReason::Lookup(_) => (
+        WaitReason::Fetch(_) => (
             "look-up",
             "leases are still loading; looking up this client in the store".to_owned(),
         ),
@@ -131,7 +131,7 @@ pub(super) fn wait_reason(event: &mut TraceEvent, waiting: &WaitReason) {
         WaitReason::Answer => ("outside-system", "waiting for the link's lookup".to_owned()),
         WaitReason::Decision(_) => ("decision", "the client claims an unknown lease".to_owned()),
         WaitReason::Partner(Deferral {
-            hold: Hold::Contested | Hold::Takeover,
+            hold: HoldReason::Contested | HoldReason::Takeover,
             partner: Some(partner),
             ..
         }) => (

@@ -15,8 +15,8 @@ pub(super) enum Trigger<'t> {
         deferral: &'t Deferral,
         expired: bool,
     },
-    /// The client lookup has finished or timed out, so this frontend answers now.
-    LookedUp,
+    /// The fetch of the client has finished or timed out, so this frontend answers now.
+    Fetched,
     /// Its claims (R7) must be repeated, because their recipient may be down.
     RetryClaims,
     /// Its claims are decided. This frontend replies without making more.

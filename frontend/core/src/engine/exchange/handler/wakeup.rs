@@ -1,7 +1,7 @@
 //! Resumes held messages and pending replies on notifications and timeouts.
 //!
 //! - A message held by the responder rule is evaluated again when a partner's status changes or the hold ends.
-//! - A message waiting for a range, a lookup, an outside system or a claim (R7) is answered on completion or timeout.
+//! - A message waiting for a range, a fetch, an outside system or a claim (R7) is answered on completion or timeout.
 //! - A pending reply is sent on commit or timeout.
 
 use super::Handler;
@@ -27,10 +27,10 @@ impl Handler<'_> {
         self.wake(Wakeup::Deferred { partner, link });
     }
 
-    /// Answers the messages held for this client's lookup.
-    pub(crate) fn on_lookup(&mut self, link: LinkId, duid: &[u8]) {
+    /// Answers the messages held for this client's leases.
+    pub(crate) fn on_fetched(&mut self, link: LinkId, duid: &[u8]) {
         let client = self.leases.records().client_hash(link, duid);
-        self.answer_waiting(client, &WaitReason::Lookup(client), Trigger::LookedUp);
+        self.answer_waiting(client, &WaitReason::Fetch(client), Trigger::Fetched);
     }
 
     /// Answers the messages held for this client's claims (R7).
@@ -108,9 +108,9 @@ impl Handler<'_> {
         }
     }
 
-    /// Answers all messages held for a lookup, now that the load is complete.
+    /// Answers all messages held for a fetch, now that the load is complete.
     pub(crate) fn on_loaded(&mut self) {
-        self.wake(Wakeup::Lookups);
+        self.wake(Wakeup::Fetches);
     }
 
     /// Sends due replies and Reconfigures, continues queued wakeups, and handles held messages that have timed out.
@@ -296,7 +296,7 @@ fn wakeup_trigger(waiting: &WaitReason) -> Trigger<'_> {
         WaitReason::Range { is_decided, .. } => Trigger::RangeGranted {
             is_decided: *is_decided,
         },
-        WaitReason::Lookup(_) => Trigger::LookedUp,
+        WaitReason::Fetch(_) => Trigger::Fetched,
         WaitReason::Answer | WaitReason::Store => Trigger::Admitted,
         WaitReason::Decision(_) => Trigger::RetryClaims,
     }
@@ -312,7 +312,7 @@ fn timeout_trigger(waiting: &WaitReason) -> Trigger<'_> {
         WaitReason::Range { is_decided, .. } => Trigger::RangeTimeout {
             is_decided: *is_decided,
         },
-        WaitReason::Lookup(_) => Trigger::LookedUp,
+        WaitReason::Fetch(_) => Trigger::Fetched,
         WaitReason::Answer | WaitReason::Store => Trigger::Admitted,
         WaitReason::Decision(_) => Trigger::Undecided,
     }

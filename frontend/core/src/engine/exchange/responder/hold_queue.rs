@@ -4,7 +4,7 @@
 //! range. A full ring evicts its oldest message. Messages are limited to [`MESSAGE_LEN_MAX`] bytes, and slots keep
 //! their buffers, so nothing is allocated in steady state.
 
-use super::rule::{Deferral, Hold};
+use super::rule::{Deferral, HoldReason};
 use crate::engine::packet::Packet;
 use hashbrown::HashMap;
 use leasehold_proto::time::LocalTime;
@@ -15,7 +15,7 @@ use std::net::Ipv6Addr;
 use std::time::Duration;
 
 /// The longest timeout of any message.
-pub(super) const HOLD_TIMEOUT: Duration = Hold::Standby.duration();
+pub(super) const HOLD_TIMEOUT: Duration = HoldReason::Standby.duration();
 /// How late the end of a standby's hold may be noticed. Nearly all such messages are then dropped, which is not worth
 /// a wake-up for each.
 const STANDBY_SLACK: Duration = Duration::from_millis(100);
@@ -37,8 +37,8 @@ pub(crate) enum WaitReason {
         /// The message's claims to unrecorded leases (R7) are finished.
         is_decided: bool,
     },
-    /// Waiting for the lookup of the client with this hash.
-    Lookup(u64),
+    /// Waiting for the leases of the client with this hash, during a load.
+    Fetch(u64),
     /// Waiting for the answer of an outside system.
     Answer,
     /// Waiting for the client's host during a load, or for its leases during a handover.
@@ -51,7 +51,7 @@ impl WaitReason {
     /// The hash of the client whose result is awaited.
     const fn client(&self) -> Option<u64> {
         match self {
-            Self::Lookup(client) | Self::Decision(client) => Some(*client),
+            Self::Fetch(client) | Self::Decision(client) => Some(*client),
             _ => None,
         }
     }
@@ -60,7 +60,7 @@ impl WaitReason {
         match self {
             Self::Partner(deferral) => deferral.hold.duration(),
             Self::Range { .. } => RANGE_TIMEOUT,
-            Self::Lookup(_) | Self::Answer | Self::Store | Self::Decision(_) => HOLD_TIMEOUT,
+            Self::Fetch(_) | Self::Answer | Self::Store | Self::Decision(_) => HOLD_TIMEOUT,
         }
     }
 }
@@ -78,8 +78,8 @@ pub(crate) enum Wakeup {
         /// If set, only messages from this link.
         link: Option<LinkId>,
     },
-    /// Messages waiting for a lookup, after the load has completed.
-    Lookups,
+    /// Messages waiting for a fetch, after the load has completed.
+    Fetches,
     /// Messages waiting for a range of this pool, after a grant or an exhaustion report.
     Ranges(PoolId),
     /// Messages waiting for a claim, after the store has become reachable again.
@@ -98,11 +98,11 @@ impl Wakeup {
                 (partner.is_none() || *partner == deferral.partner)
                     && link.is_none_or(|link| link == deferral.link)
             }
-            (Self::CaughtUp, WaitReason::Partner(deferral)) => deferral.hold == Hold::CatchUp,
+            (Self::CaughtUp, WaitReason::Partner(deferral)) => deferral.hold == HoldReason::CatchUp,
             // The partner that received the inquiry may be down, in which case an adoption is requested instead.
             (Self::Deferred { .. } | Self::Decisions, WaitReason::Decision(_))
             | (Self::Answers, WaitReason::Answer | WaitReason::Store)
-            | (Self::Lookups, WaitReason::Lookup(_) | WaitReason::Range { .. }) => true,
+            | (Self::Fetches, WaitReason::Fetch(_) | WaitReason::Range { .. }) => true,
             (Self::Ranges(pool), WaitReason::Range { pools, .. }) => pools.contains(&Some(*pool)),
             _ => false,
         }
@@ -475,15 +475,15 @@ mod tests {
     fn full_queue_evicts_oldest() {
         let mut queue = HoldQueue::new(2);
         assert_eq!(
-            queue.hold(at(0), 1, WaitReason::Lookup(1), &packet(b"a")),
+            queue.hold(at(0), 1, WaitReason::Fetch(1), &packet(b"a")),
             HoldOutcome::Stored
         );
         assert_eq!(
-            queue.hold(at(1), 2, WaitReason::Lookup(2), &packet(b"b")),
+            queue.hold(at(1), 2, WaitReason::Fetch(2), &packet(b"b")),
             HoldOutcome::Stored
         );
         assert_eq!(
-            queue.hold(at(2), 3, WaitReason::Lookup(3), &packet(b"c")),
+            queue.hold(at(2), 3, WaitReason::Fetch(3), &packet(b"c")),
             HoldOutcome::EvictedOldest
         );
         assert!(queue.find(1).is_none());
@@ -512,9 +512,9 @@ mod tests {
             })
         };
         for n in 0..22 {
-            queue.hold(at(10 * n), n, deferred(Hold::Standby), &packet(b"a"));
+            queue.hold(at(10 * n), n, deferred(HoldReason::Standby), &packet(b"a"));
         }
-        queue.hold(at(300), 99, deferred(Hold::Contested), &packet(b"b"));
+        queue.hold(at(300), 99, deferred(HoldReason::Contested), &packet(b"b"));
         for (due, count) in [(500, 1), (2100, 11), (2210, 11)] {
             assert_eq!(queue.next_due(), Some(at(due)));
             assert_eq!(
@@ -527,8 +527,8 @@ mod tests {
     #[test]
     fn removed_message_never_becomes_due() {
         let mut queue = HoldQueue::new(4);
-        queue.hold(at(0), 1, WaitReason::Lookup(1), &packet(b"a"));
-        queue.hold(at(0), 2, WaitReason::Lookup(2), &packet(b"b"));
+        queue.hold(at(0), 1, WaitReason::Fetch(1), &packet(b"a"));
+        queue.hold(at(0), 2, WaitReason::Fetch(2), &packet(b"b"));
         queue.remove(1);
         assert_eq!(
             queue
@@ -545,16 +545,16 @@ mod tests {
     #[test]
     fn a_slot_keeps_its_buffer() {
         let mut queue = HoldQueue::new(1);
-        queue.hold(at(0), 1, WaitReason::Lookup(1), &packet(&[7; 100]));
+        queue.hold(at(0), 1, WaitReason::Fetch(1), &packet(&[7; 100]));
         let message = queue.take_if(0, |_| true).expect("held");
         queue.recycle(message);
         assert!(queue.slots[0].bytes.capacity() >= 100);
         assert_eq!(
-            queue.hold(at(0), 2, WaitReason::Lookup(2), &packet(&[0; 4000])),
+            queue.hold(at(0), 2, WaitReason::Fetch(2), &packet(&[0; 4000])),
             HoldOutcome::Refused
         );
         assert_eq!(
-            HoldQueue::new(0).hold(at(0), 1, WaitReason::Lookup(1), &packet(b"a")),
+            HoldQueue::new(0).hold(at(0), 1, WaitReason::Fetch(1), &packet(b"a")),
             HoldOutcome::Refused
         );
     }
@@ -562,8 +562,8 @@ mod tests {
     #[test]
     fn put_back_keeps_age_and_never_displaces_newer_messages() {
         let mut queue = HoldQueue::new(2);
-        queue.hold(at(0), 1, WaitReason::Lookup(1), &packet(b"a"));
-        queue.hold(at(5), 2, WaitReason::Lookup(2), &packet(b"b"));
+        queue.hold(at(0), 1, WaitReason::Fetch(1), &packet(b"a"));
+        queue.hold(at(5), 2, WaitReason::Fetch(2), &packet(b"b"));
         let first = queue.take_if(0, |_| true).expect("held");
         queue.put_back(first);
         assert_eq!(
@@ -571,18 +571,18 @@ mod tests {
             (2, Some(at(0)))
         );
         let first = queue.take_if(0, |_| true).expect("held again");
-        queue.hold(at(9), 3, WaitReason::Lookup(3), &packet(b"c"));
+        queue.hold(at(9), 3, WaitReason::Fetch(3), &packet(b"c"));
         queue.put_back(first);
         assert!(
             queue.find(1).is_none() && queue.find(3).is_some(),
             "its slot was reused"
         );
         let second = queue.take_if(1, |_| true).expect("held");
-        queue.hold(at(10), 2, WaitReason::Lookup(7), &packet(b"b"));
+        queue.hold(at(10), 2, WaitReason::Fetch(7), &packet(b"b"));
         queue.put_back(second);
         assert_eq!(
             queue.find(2),
-            Some((at(10), &WaitReason::Lookup(7))),
+            Some((at(10), &WaitReason::Fetch(7))),
             "the newer copy wins"
         );
         assert_eq!(queue.len(), queue.by_key.len());
@@ -595,7 +595,7 @@ mod tests {
             for (step, (key, action)) in steps.iter().enumerate() {
                 let now = at(step as u64 * 100);
                 match action {
-                    0 | 1 => { queue.hold(now, *key, WaitReason::Lookup(*key), &packet(&[1])); }
+                    0 | 1 => { queue.hold(now, *key, WaitReason::Fetch(*key), &packet(&[1])); }
                     2 => queue.remove(*key),
                     _ => while let Some(message) = queue.take_due(now) { queue.recycle(message); },
                 }

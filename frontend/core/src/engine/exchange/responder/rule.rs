@@ -25,7 +25,7 @@ const ELAPSED_MS_MAX: u32 = 655_350;
 
 /// Why the rule holds a message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Hold {
+pub(crate) enum HoldReason {
     /// The partner is preferred.
     Standby,
     /// This frontend should answer, but the partner may be answering too, or another relay may bring a better copy.
@@ -36,7 +36,7 @@ pub(crate) enum Hold {
     CatchUp,
 }
 
-impl Hold {
+impl HoldReason {
     pub(super) const fn duration(self) -> Duration {
         match self {
             // Long enough to notice that the partner (1 s) or the store (1.5 s) has gone silent.
@@ -53,7 +53,7 @@ impl Hold {
 /// The circumstances in which a hold started.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Deferral {
-    pub(crate) hold: Hold,
+    pub(crate) hold: HoldReason,
     pub(crate) partner: Option<FrontendId>,
     pub(crate) link: LinkId,
     /// How far the store's events had been read.
@@ -63,10 +63,10 @@ pub(crate) struct Deferral {
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Verdict {
     Answer(Cause),
-    /// Leave the message to the partner, under [`Hold::Standby`].
+    /// Leave the message to the partner, under [`HoldReason::Standby`].
     Defer,
     /// Hold the message. If there is no room, answer it for this cause.
-    Delay(Hold, Cause),
+    Delay(HoldReason, Cause),
     Drop,
 }
 
@@ -92,7 +92,7 @@ impl Rule<'_, '_> {
 
         match expired_deferral {
             // A client that needs a new lease would have retransmitted by now.
-            Some(held) if held.hold == Hold::Standby => {
+            Some(held) if held.hold == HoldReason::Standby => {
                 let answers = !self.may_get_two_leases()
                     && self.receives_updates()
                     && self.is_unchanged(Some(held));
@@ -106,7 +106,7 @@ impl Rule<'_, '_> {
             // The hold may have been for a copy from another relay, so the binding is not checked.
             Some(_) if self.selection.is_line_ambiguous => {}
             Some(held)
-                if matches!(held.hold, Hold::Contested | Hold::Takeover)
+                if matches!(held.hold, HoldReason::Contested | HoldReason::Takeover)
                     && !self.is_unchanged(Some(held)) =>
             {
                 return Verdict::Drop;
@@ -126,7 +126,7 @@ impl Rule<'_, '_> {
 
         // If the binding has changed already, the partner's answer was lost, and a second one is harmless.
         let is_contested = match hold {
-            Some(Hold::Contested | Hold::Takeover) => !expired,
+            Some(HoldReason::Contested | HoldReason::Takeover) => !expired,
             // A held Release does not end fixed leases.
             _ if self.message.kind == MessageKind::Release => false,
             _ if matches!(cause, Cause::Elapsed | Cause::Retransmitted) => self.is_unchanged(held),
@@ -134,18 +134,19 @@ impl Rule<'_, '_> {
         };
 
         // A copy that can be answered replaces the held one.
-        let awaits_other_relay =
-            self.selection.is_line_ambiguous && self.assigns() && ended != Some(Hold::Contested);
-        if awaits_other_relay && ended != Some(Hold::CatchUp) {
-            Verdict::Delay(Hold::Contested, cause)
+        let awaits_other_relay = self.selection.is_line_ambiguous
+            && self.assigns()
+            && ended != Some(HoldReason::Contested);
+        if awaits_other_relay && ended != Some(HoldReason::CatchUp) {
+            Verdict::Delay(HoldReason::Contested, cause)
         } else if is_contested && self.receives_updates() {
             let hold = self.contested_hold(hold);
             Verdict::Delay(hold, cause)
         } else if self.leases.session().is_catching_up(self.now)
-            && ended != Some(Hold::CatchUp)
+            && ended != Some(HoldReason::CatchUp)
             && self.must_catch_up(cause)
         {
-            Verdict::Delay(Hold::CatchUp, cause)
+            Verdict::Delay(HoldReason::CatchUp, cause)
         } else {
             Verdict::Answer(cause)
         }
@@ -162,17 +163,17 @@ impl Rule<'_, '_> {
     }
 
     /// The hold for a message that the partner may be answering too. `current` is its hold so far.
-    fn contested_hold(&self, current: Option<Hold>) -> Hold {
-        if let Some(running @ (Hold::Contested | Hold::Takeover)) = current {
+    fn contested_hold(&self, current: Option<HoldReason>) -> HoldReason {
+        if let Some(running @ (HoldReason::Contested | HoldReason::Takeover)) = current {
             return running;
         }
 
         if self.may_get_two_leases()
             && partner_assigns(self.leases, self.selection, self.message.kind)
         {
-            Hold::Takeover
+            HoldReason::Takeover
         } else {
-            Hold::Contested
+            HoldReason::Contested
         }
     }
 

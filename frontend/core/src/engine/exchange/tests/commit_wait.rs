@@ -225,7 +225,7 @@ fn fo_903_held_message_with_pending_reply_is_answered_once() {
     let duid = Duid::new(super::message::DUID).expect("a DUID");
     let index = LogIndex(fx.index);
     assert!(
-        fx.apply(FromStore::Lookup {
+        fx.apply(FromStore::ClientLeases {
             link: LAN,
             duid,
             leases: vec![],

@@ -371,7 +371,7 @@ fn answer_requests(fx: &mut Fixture, hosts: &[HostEvent]) -> Vec<Response> {
                     };
                     fx.apply(FromStore::Load(chunk))
                 }
-                ToStore::Lookup { link, duid } => fx.apply(FromStore::Lookup {
+                ToStore::FetchClient { link, duid } => fx.apply(FromStore::ClientLeases {
                     link,
                     duid,
                     leases: vec![],

@@ -157,7 +157,7 @@ fn sv_351_information_request_triggers_lookup_while_loading() {
     );
     let index = LogIndex(fx.index);
     let duid = Duid::new(DUID).expect("a DUID");
-    let answers = fx.apply(FromStore::Lookup {
+    let answers = fx.apply(FromStore::ClientLeases {
         link: LAN,
         duid,
         leases: vec![Arc::new(record)],

@@ -219,7 +219,7 @@ fn r7_held_renewal_is_retried_after_reconnect() {
     fx.wait(500);
     fx.to_store.clear();
     fx.resume();
-    let is_query = |m: &ToStore| matches!(m, ToStore::Inquire(_) | ToStore::Lookup { .. });
+    let is_query = |m: &ToStore| matches!(m, ToStore::Inquire(_) | ToStore::FetchClient { .. });
     // The query is sent after catching up, which ends when a new batch is acknowledged.
     let Some(ToStore::Batch(batch)) = fx.to_store.get(1) else {
         panic!("{:?}", fx.to_store)

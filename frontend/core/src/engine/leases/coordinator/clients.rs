@@ -722,9 +722,9 @@ impl Leases {
             .admit(client, unknown, if may_wait { message } else { None })
     }
 
-    /// See `Lookups::lookup_pending_or_request`.
-    pub(crate) fn lookup_pending_or_request(&mut self, link: LinkId, duid: &[u8]) -> bool {
-        self.lookups.lookup_pending_or_request(
+    /// See `Fetches::awaits_fetch`.
+    pub(crate) fn awaits_fetch(&mut self, link: LinkId, duid: &[u8]) -> bool {
+        self.fetches.awaits_fetch(
             &self.session,
             self.table.records(),
             &self.limits,

@@ -12,12 +12,12 @@ mod send;
 
 use super::api::{IaRef, Owner};
 use super::claims::Claims;
+use super::fetch::Fetches;
 use super::fixed::Fixed;
 use super::handover::PendingHandover;
 use super::invariants::{self, Checker, Violation, Violations};
 use super::journal::{Journal, WorkingRanges};
 use super::limits::ClientAtLimit;
-use super::lookup::Lookups;
 use super::own_network::OwnNetwork;
 use super::records::{HashKey, Records};
 use super::relays::KnownRelays;
@@ -43,7 +43,7 @@ pub(crate) struct Leases {
     table: LeaseTable,
     fixed: Fixed,
     claims: Claims,
-    lookups: Lookups,
+    fetches: Fetches,
     handover: PendingHandover,
     journal: Journal,
     /// The batch of an earlier journal that the store has requested.
@@ -67,7 +67,7 @@ impl Leases {
             table: LeaseTable::new(HashKey::new(hash_key)),
             fixed: Fixed::default(),
             claims: Claims::default(),
-            lookups: Lookups::default(),
+            fetches: Fetches::default(),
             handover: PendingHandover::default(),
             journal: Journal::default(),
             journal_request: None,

@@ -57,7 +57,7 @@ impl Leases {
         self.session.on_disconnect(now);
         self.journal_request = None;
         self.postponed_inquiries.clear();
-        self.lookups.clear();
+        self.fetches.clear();
         self.claims.inquiries.clear();
     }
 
@@ -96,15 +96,15 @@ impl Leases {
             FromStore::Liveness(liveness) => {
                 self.session.apply_liveness(now, liveness, notifications)
             }
-            FromStore::Lookup {
+            FromStore::ClientLeases {
                 link,
                 duid,
                 leases,
                 index: _,
             } => {
-                self.lookups
-                    .apply_lookup(&self.session, &mut self.table, link, &duid, &leases);
-                notifications.push(Notification::LookedUp { link, duid });
+                self.fetches
+                    .apply_fetched(&self.session, &mut self.table, link, &duid, &leases);
+                notifications.push(Notification::Fetched { link, duid });
             }
             FromStore::Inquire(inquiry) => {
                 // The partner's Reply may be waiting for an unreported lease.
@@ -218,7 +218,7 @@ impl Leases {
         self.table.reset(&self.session);
         self.fixed.reset();
         self.known_relays.restart();
-        self.lookups.clear();
+        self.fetches.clear();
         self.claims.inquiries.clear();
         self.claims.adoptions.clear();
         // After a restore, the warning would ask for another.
@@ -259,7 +259,7 @@ impl Leases {
 
         self.session.mark_load_read(self.table.dirty_mut(), index);
         self.table.finish_load();
-        self.lookups.clear();
+        self.fetches.clear();
         notifications.push(Notification::Loaded);
     }
 

@@ -14,7 +14,7 @@ const KEPT_PER_TICK: u32 = 8192;
 
 impl Leases {
     /// Appends the messages that are due to `out`: Hello, resent and new batches (bounded in number and size),
-    /// lookups and a heartbeat.
+    /// fetches and a heartbeat.
     ///
     /// Call this after every change and at [`Leases::next_deadline`]. `now` must be read before the messages are
     /// passed to the connection.
@@ -35,7 +35,7 @@ impl Leases {
             return;
         }
 
-        self.lookups.drain(out);
+        self.fetches.drain(out);
         self.fixed.requests.drain(out);
         // Inquiries must precede their batch.
         self.claims.inquiries.drain(now, out);

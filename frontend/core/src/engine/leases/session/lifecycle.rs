@@ -97,7 +97,7 @@ impl Session {
     /// R2: whether the store waits for this session before reassigning a lease created at log index `created`. It
     /// does if the lease predates the session's supersession.
     ///
-    /// A load or lookup may be ahead of the stream, which could still reveal a supersession. A lease created after
+    /// A load or fetch may be ahead of the stream, which could still reveal a supersession. A lease created after
     /// the stream's position is therefore treated as too new.
     pub(in crate::engine::leases) fn blocks_reuse(&self, created: LogIndex) -> bool {
         created <= self.superseded_at().unwrap_or(self.events.read)

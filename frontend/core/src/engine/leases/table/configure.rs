@@ -39,7 +39,7 @@ impl LeaseTable {
     }
 
     /// Drops stale records of newly joined relationships. Their addresses may have been reassigned while this
-    /// frontend was not a partner. The load or a client lookup fetches them again.
+    /// frontend was not a partner. The load or a fetch brings them back.
     fn drop_stale_joined_leases(
         &mut self,
         session: &mut Session,

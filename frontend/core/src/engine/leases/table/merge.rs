@@ -1,4 +1,4 @@
-//! Merges a lease from the stream, a load or a lookup into the local record.
+//! Merges a lease from the stream, a load or a fetch into the local record.
 //!
 //! The store's fields win, except over an unacknowledged promise of this session, which will reach the store before
 //! any later acknowledgement (R2). If the store has the lease under another client, that client keeps it (R8).

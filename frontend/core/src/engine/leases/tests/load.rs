@@ -1,4 +1,4 @@
-//! Loading, resuming, ended sessions and lookups.
+//! Loading, resuming, ended sessions and fetchs.
 
 use super::*;
 use leasehold_model::session::{RefusalReason, Refused};
@@ -182,10 +182,7 @@ fn partially_loaded_client_is_looked_up() {
     fx.apply(FromStore::Load(chunk));
     fx.disconnect();
     fx.welcome(ME, false, 0);
-    assert!(
-        fx.leases
-            .lookup_pending_or_request(LINK, duid(9).as_bytes())
-    );
+    assert!(fx.leases.awaits_fetch(LINK, duid(9).as_bytes()));
 }
 
 /// The addresses may have been reassigned while this frontend was not a partner.
@@ -205,9 +202,8 @@ fn r2_rejoined_relationships_leases_are_unknown_until_loaded() {
     fx.welcome_with(ME, false, 0, &network_with(|wire| wire.version = 3));
     assert_eq!(fx.state(address(200)), None);
     assert!(
-        fx.leases
-            .lookup_pending_or_request(LINK, duid(9).as_bytes()),
-        "its client is looked up"
+        fx.leases.awaits_fetch(LINK, duid(9).as_bytes()),
+        "its client is fetched"
     );
     fx.load_done(&[held], &[]);
     assert_eq!(fx.state(address(200)), Some(LeaseState::Active));
@@ -345,34 +341,31 @@ fn unknown_client_is_looked_up_once_during_load() {
     fx.drain();
     fx.others.clear();
     let client = duid(9);
-    let look_up = |fx: &mut Fixture| fx.leases.lookup_pending_or_request(LINK, client.as_bytes());
-    assert!(look_up(&mut fx));
-    assert!(look_up(&mut fx));
+    let awaits_fetch = |fx: &mut Fixture| fx.leases.awaits_fetch(LINK, client.as_bytes());
+    assert!(awaits_fetch(&mut fx));
+    assert!(awaits_fetch(&mut fx));
     fx.drain();
-    let lookups = fx
+    let fetchs = fx
         .others
         .iter()
-        .filter(|m| matches!(m, ToStore::Lookup { .. }))
+        .filter(|m| matches!(m, ToStore::FetchClient { .. }))
         .count();
-    assert_eq!(lookups, 1);
+    assert_eq!(fetchs, 1);
     let record = Arc::new(fx.record(address(200), 9, LeaseState::Active, ClusterTime::ZERO));
-    fx.apply(FromStore::Lookup {
+    fx.apply(FromStore::ClientLeases {
         link: LINK,
         duid: client.clone(),
         leases: vec![record],
         index: LogIndex(fx.index),
     });
-    assert!(fx.notifications.contains(&Notification::LookedUp {
+    assert!(fx.notifications.contains(&Notification::Fetched {
         link: LINK,
         duid: client.clone()
     }));
-    assert!(!look_up(&mut fx));
+    assert!(!awaits_fetch(&mut fx));
     assert!(fx.leases.records().knows_client(LINK, client.as_bytes()));
     fx.load_done(&[], &[]);
-    assert!(
-        !fx.leases
-            .lookup_pending_or_request(LINK, duid(8).as_bytes())
-    );
+    assert!(!fx.leases.awaits_fetch(LINK, duid(8).as_bytes()));
 }
 
 #[test]

@@ -71,7 +71,7 @@ fn r2_looked_up_lease_is_not_extended_until_stream_catches_up() {
         ..fx.record(address(200), 9, LeaseState::Active, ClusterTime::ZERO)
     };
     let leases = vec![Arc::new(ahead)];
-    fx.apply(FromStore::Lookup {
+    fx.apply(FromStore::ClientLeases {
         link: LINK,
         duid,
         leases,

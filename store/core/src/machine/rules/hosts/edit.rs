@@ -3,7 +3,7 @@
 //! Answers to lookups are hosts too, but never keep an operator from making a change. They yield to other hosts here,
 //! and the leader removes those that a new network has made invalid.
 
-use super::lookup::{Renumbered, find_clash, host_named};
+use super::find::{Renumbered, find_clash, host_named};
 use super::transfer::HostWriter;
 use crate::machine::format::{FORMAT_DEVICE_ANSWERS, FORMAT_LINES, FORMAT_SUBSCRIBERS};
 use crate::machine::outcome::{Applied, Audience, Outcome};

@@ -3,8 +3,8 @@
 //! A host may use several DUIDs or IAIDs. The record holds the latest binding, and its `acked_until` is when the
 //! promises to the other bindings end.
 
+use super::find::host_with;
 use super::lines;
-use super::lookup::host_with;
 use super::transfer::HostWriter;
 use crate::machine::format::{
     FORMAT_CONTENDERS, FORMAT_IMPORT_KEEPS_FIXED, FORMAT_LINES, FORMAT_SUBSCRIBERS,

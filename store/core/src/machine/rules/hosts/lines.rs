@@ -13,7 +13,7 @@ use leasehold_model::lookup::is_hashed_form;
 use leasehold_proto::lease::{LeaseExtra, LeaseUpdate};
 use leasehold_proto::types::{BindingKey, Iaid, LinkId, PoolId};
 
-use super::lookup::host_with;
+use super::find::host_with;
 use super::obstacles::{Obstacle, Obstacles};
 use crate::machine::rules::deadlines::fixed::{earlier_bindings_expiry, fixed_lease_expiry};
 use crate::machine::rules::deadlines::leases::is_reported_up_to;

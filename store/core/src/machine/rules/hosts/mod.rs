@@ -4,9 +4,9 @@
 //! changing pools or shards never moves a host. In return, every frontend holds all hosts in memory.
 
 pub(crate) mod edit;
+pub(crate) mod find;
 pub(crate) mod fixed_leases;
 mod lines;
-pub(crate) mod lookup;
 pub(crate) mod obstacles;
 pub(crate) mod renumber;
 pub(crate) mod replace;

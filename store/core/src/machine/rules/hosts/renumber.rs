@@ -1,7 +1,7 @@
 //! Works out where the store's hosts with suffixes move when their links or prefix pools are renumbered.
 
 use super::edit::join_errors;
-use super::lookup::{Renumbered, refuse};
+use super::find::{Renumbered, refuse};
 use crate::machine::outcome::NetworkRefusal;
 use crate::machine::tables::HostTable;
 use leasehold_model::host::Host;

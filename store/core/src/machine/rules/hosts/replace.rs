@@ -4,7 +4,7 @@
 //! waits for its former client as usual (R10).
 
 use super::edit::{EditRefusal, HOSTS_MAX, add, result, storable, withdraw};
-use super::lookup::find_clash;
+use super::find::find_clash;
 use super::transfer::HostWriter;
 use crate::machine::outcome::{Applied, Outcome};
 use leasehold_model::host::{Host, HostClaims};

@@ -1,5 +1,5 @@
-//! Looks up unknown clients in the store while leases are loading. The number of lookups is bounded, and each client
-//! is looked up once.
+//! Fetches the leases of unknown clients from the store while leases are loading. The number of fetches is bounded, and
+//! each client is fetched once.
 
 use super::records::Records;
 use super::session::Session;
@@ -18,16 +18,16 @@ enum Stage {
     Answered,
 }
 
-/// The lookups of one connection.
+/// The fetches of one connection.
 #[derive(Debug, Default)]
-pub(super) struct Lookups {
+pub(super) struct Fetches {
     by_client: BTreeMap<Duid, SmallVec<[(LinkId, Stage); 1]>>,
     to_send: VecDeque<(LinkId, Duid)>,
     count: usize,
 }
 
-impl Lookups {
-    /// Drops all lookups when the load completes or the connection closes.
+impl Fetches {
+    /// Drops all fetches when the load completes or the connection closes.
     pub(super) fn clear(&mut self) {
         *self = Self::default();
     }
@@ -63,15 +63,15 @@ impl Lookups {
         out.extend(
             self.to_send
                 .drain(..)
-                .map(|(link, duid)| ToStore::Lookup { link, duid }),
+                .map(|(link, duid)| ToStore::FetchClient { link, duid }),
         );
     }
 
-    /// Returns whether to wait for a lookup of this client. The first call for a client queues the lookup.
+    /// Returns whether to wait for this client's leases. The first call for a client queues the fetch.
     ///
-    /// Returns false if the load is complete, the client is known, its lookup has completed, there is no connection,
+    /// Returns false if the load is complete, the client is known, its fetch has completed, there is no connection,
     /// or too many clients are waiting (`Limits::held_messages_max`).
-    pub(super) fn lookup_pending_or_request(
+    pub(super) fn awaits_fetch(
         &mut self,
         session: &Session,
         records: &Records,
@@ -103,7 +103,7 @@ impl Lookups {
         true
     }
 
-    pub(super) fn apply_lookup(
+    pub(super) fn apply_fetched(
         &mut self,
         session: &Session,
         table: &mut LeaseTable,

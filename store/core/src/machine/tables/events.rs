@@ -1,4 +1,4 @@
-//! The journal of recent leader and operator events, the audit log, and samples for charts. None affects other state.
+//! The event log of recent leader and operator events, the audit log, and samples for charts. None affects other state.
 //!
 //! Events are replicated because operators need them most just after a leader fails.
 //!
@@ -10,7 +10,7 @@ use crate::machine::outcome::Outcome;
 use leasehold_proto::v1::{AuditRecord, EventRow, SampleRow};
 
 /// The latest events, by number.
-pub(crate) type Journal = Records<u64, EventRow>;
+pub(crate) type EventLog = Records<u64, EventRow>;
 
 /// The latest audit records, by number.
 pub(crate) type AuditLog = Records<u64, AuditRecord>;
@@ -18,7 +18,7 @@ pub(crate) type AuditLog = Records<u64, AuditRecord>;
 /// Maximum number of events retained.
 pub const EVENTS_MAX: usize = 10_000;
 
-impl Journal {
+impl EventLog {
     pub(crate) fn record(&mut self, events: &[EventRow], number_min: Option<u64>) -> Outcome {
         for event in events {
             let number = (self.last_number() + 1).max(number_min.unwrap_or(0));

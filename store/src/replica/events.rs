@@ -1,4 +1,4 @@
-//! Cluster events, which are logged immediately and added to the machine's journal with the next entry.
+//! Cluster events, which are logged immediately and added to the machine's event log with the next entry.
 //!
 //! Events that a leader cannot commit appear only in its own log. This includes events during an upgrade from 0.1, if
 //! the leader changes before all nodes are upgraded.
@@ -116,7 +116,7 @@ impl Replica {
         ))
     }
 
-    /// Whether recorded events are about to reach the journal.
+    /// Whether recorded events are about to reach the event log.
     pub(crate) fn has_events_in_flight(&self) -> bool {
         log_format::has_events(self.machine.format())
             && (!self.pending_events.is_empty()

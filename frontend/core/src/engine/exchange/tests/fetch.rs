@@ -1,4 +1,4 @@
-//! While leases are loading, unknown clients are looked up in the store (docs/design/safety.md#overview).
+//! While leases are loading, unknown clients are fetched from the store (docs/design/safety.md#overview).
 
 use super::fixture::{ADDRESSES, LAN, network, prefix};
 use super::message::DUID;
@@ -8,10 +8,10 @@ use leasehold_proto::lease::LeaseState;
 use leasehold_proto::types::{Duid, IaKind, LogIndex};
 use std::sync::Arc;
 
-fn lookups(fx: &Fixture) -> usize {
+fn fetchs(fx: &Fixture) -> usize {
     fx.to_store
         .iter()
-        .filter(|message| matches!(message, ToStore::Lookup { .. }))
+        .filter(|message| matches!(message, ToStore::FetchClient { .. }))
         .count()
 }
 
@@ -24,7 +24,7 @@ fn loading() -> Fixture {
     fx
 }
 
-fn answer_lookup(fx: &mut Fixture, known: bool) -> Vec<super::Response> {
+fn answer_fetch(fx: &mut Fixture, known: bool) -> Vec<super::Response> {
     let record = fx.lease_record(
         prefix("2001:db8:1::1810"),
         ADDRESSES,
@@ -39,7 +39,7 @@ fn answer_lookup(fx: &mut Fixture, known: bool) -> Vec<super::Response> {
         vec![]
     };
     let index = LogIndex(fx.index);
-    fx.apply(FromStore::Lookup {
+    fx.apply(FromStore::ClientLeases {
         link: LAN,
         duid: Duid::new(DUID).expect("a DUID"),
         leases,
@@ -52,10 +52,10 @@ fn a_client_that_is_not_known_is_looked_up_first() {
     let mut fx = loading();
     let renew = Msg::renew().na(1, &["2001:db8:1::1810"]);
     assert!(fx.send(renew.clone()).is_none());
-    assert_eq!(lookups(&fx), 1);
-    assert!(fx.send(renew).is_none(), "the duplicate shares the lookup");
-    assert_eq!(lookups(&fx), 1);
-    let answers = answer_lookup(&mut fx, true);
+    assert_eq!(fetchs(&fx), 1);
+    assert!(fx.send(renew).is_none(), "the duplicate shares the fetch");
+    assert_eq!(fetchs(&fx), 1);
+    let answers = answer_fetch(&mut fx, true);
     assert_eq!(answers.len(), 1);
     assert_eq!(answers[0].na().one(), prefix("2001:db8:1::1810"));
     assert!(fx.wait(5000).is_empty(), "only once");
@@ -65,13 +65,13 @@ fn a_client_that_is_not_known_is_looked_up_first() {
 fn a_client_that_the_store_does_not_know_is_served_as_new() {
     let mut fx = loading();
     assert!(fx.send(Msg::solicit().na(1, &[])).is_none());
-    let answers = answer_lookup(&mut fx, false);
+    let answers = answer_fetch(&mut fx, false);
     assert_eq!(answers.len(), 1);
     answers[0].na().one();
 }
 
 #[test]
-fn client_is_answered_after_lookup_timeout() {
+fn client_is_answered_after_fetch_timeout() {
     let mut fx = loading();
     assert!(fx.send(Msg::solicit().na(1, &[])).is_none());
     assert!(fx.wait(1999).is_empty());
@@ -90,7 +90,7 @@ fn sv_344_unknown_lease_is_not_withdrawn_while_loading() {
     let mut fx = loading();
     assert!(fx.send(Msg::renew().na(1, &["2001:db8:1::1042"])).is_none());
     assert!(
-        answer_lookup(&mut fx, false).is_empty(),
+        answer_fetch(&mut fx, false).is_empty(),
         "the lease may not be loaded yet"
     );
 }
