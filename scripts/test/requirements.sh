@@ -3,7 +3,7 @@
 # Usage: scripts/test/requirements.sh [check | results] [AREA...]        for example: results SV PD
 #   check     prints only requirements without a test, and fails if there are any
 #   results   adds the results of the last run of each suite, and fails unless all passed
-# A test covers a requirement if its name contains the id, as in `fo_211_…`. A name may contain several ids.
+# A test names the requirements that it covers in comments above its attributes: `// Covers FO-211, SV-103.`
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 
@@ -18,7 +18,15 @@ case "${1:-}" in check | results) mode=$1 && shift ;; esac
 areas=("$@")
 [ ${#areas[@]} -gt 0 ] || areas=(FO SV PD OP SEC DN LQ)
 
-names=$(grep -rhoE --include='*.rs' 'fn [a-z0-9_]*(fo|sv|pd|op|sec|dn|lq)_[0-9]{2,3}[a-z0-9_]*' proto store frontend cluster tests | sed 's/^fn //' | sort -u)
+# One line for each id and test that covers it.
+covered=$(git ls-files -z '*.rs' | xargs -0 awk '
+    $1 == "//" && $2 == "Covers" { for (i = 3; i <= NF; i++) { sub(/[,.]$/, "", $i); pending[$i] } }
+    $1 == "fn" || $2 == "fn" {
+        name = $1 == "fn" ? $2 : $3
+        sub(/[(<].*/, "", name)
+        for (id in pending) print id, name
+        split("", pending)
+    }' | sort -u)
 ran='' failed=''
 if [ "$mode" = results ]; then
     with_result() { grep -hE "^($1)" "${CARGO_TARGET_DIR:-target}"/test-logs/*/results | cut -f 3 | sed 's/.*:://' || true; }
@@ -40,7 +48,7 @@ result() { # tests
 }
 row() { # area, number, disposition
     local tests
-    tests=$(grep -E "(^|_)${1,,}_$2(_|\$)" <<<"$names" || true)
+    tests=$(awk -v id="$1-$2" '$1 == id { print $2 }' <<<"$covered")
     if [ -z "$tests" ]; then
         missing=$((missing + 1))
         echo "$1-$2 ($3): no test covers this requirement" >&2
