@@ -20,8 +20,9 @@ fn on_link(text: &str) -> v1::Prefix {
     }
 }
 
+// Covers SEC-04.
 #[test]
-fn sec_04_relays_that_are_not_listed_get_no_answer() {
+fn relays_that_are_not_listed_get_no_answer() {
     let mut wire = network();
     wire.relays = vec![on_link("2001:db8:ff::/64")];
     let mut fx = Fixture::with("fe-a", wire);
@@ -41,8 +42,9 @@ fn sec_04_relays_that_are_not_listed_get_no_answer() {
     );
 }
 
+// Covers SEC-05.
 #[test]
-fn sec_05_relay_forward_on_client_only_interface_is_dropped() {
+fn relay_forward_on_client_only_interface_is_dropped() {
     let mut fx = Fixture::new();
     let interface = |index, link: Option<&str>, relays| Interface {
         index,
@@ -71,8 +73,9 @@ fn sec_05_relay_forward_on_client_only_interface_is_dropped() {
     }
 }
 
+// Covers SEC-01.
 #[test]
-fn sec_01_client_rate_limit_drops_renewals_last() {
+fn client_rate_limit_drops_renewals_last() {
     let mut wire = network();
     wire.limits = Some(v1::Limits {
         messages_per_client: Some(20),
@@ -100,8 +103,9 @@ fn sec_01_client_rate_limit_drops_renewals_last() {
     assert!(fx.send(renew(99)).is_some());
 }
 
+// Covers SEC-01.
 #[test]
-fn sec_01_spoofed_duid_does_not_rate_limit_real_client() {
+fn spoofed_duid_does_not_rate_limit_real_client() {
     let mut fx = Fixture::new();
     let leased = fx
         .send(Msg::request().na(1, &[]))
@@ -131,8 +135,9 @@ fn sec_01_spoofed_duid_does_not_rate_limit_real_client() {
     );
 }
 
+// Covers SEC-01.
 #[test]
-fn sec_01_port_rate_limit_applies_across_duids() {
+fn port_rate_limit_applies_across_duids() {
     let mut wire = network();
     wire.limits = Some(v1::Limits {
         messages_per_port: Some(40),
@@ -162,8 +167,9 @@ fn sec_01_port_rate_limit_applies_across_duids() {
     );
 }
 
+// Covers SEC-01.
 #[test]
-fn sec_01_same_port_name_on_different_switches_is_limited_separately() {
+fn same_port_name_on_different_switches_is_limited_separately() {
     let mut wire = network();
     wire.limits = Some(v1::Limits {
         messages_per_port: Some(40),
@@ -196,8 +202,9 @@ fn sec_01_same_port_name_on_different_switches_is_limited_separately() {
     assert_eq!(answered(None, &[]), 100);
 }
 
+// Covers SEC-10, SV-301.
 #[test]
-fn sec_10_sv_301_denied_clients_get_no_answer() {
+fn denied_clients_get_no_answer() {
     let class = |name: &str, drop, duid: &[u8]| v1::Class {
         name: name.into(),
         tests: vec![v1::ClientTest {
@@ -236,8 +243,9 @@ fn sec_10_sv_301_denied_clients_get_no_answer() {
     }
 }
 
+// Covers SV-301.
 #[test]
-fn sv_301_solicit_without_required_reconfigure_accept_is_dropped() {
+fn solicit_without_required_reconfigure_accept_is_dropped() {
     let mut wire = network();
     wire.links[0].require_reconfigure_accept = true;
     let mut fx = Fixture::with("fe-a", wire);
@@ -253,8 +261,9 @@ fn sv_301_solicit_without_required_reconfigure_accept_is_dropped() {
     );
 }
 
+// Covers SEC-13.
 #[test]
-fn sec_13_never_assigns_outside_pools() {
+fn never_assigns_outside_pools() {
     let mut fx = Fixture::new();
     let outside = [
         "2001:db8:1::1",
@@ -300,8 +309,9 @@ fn sec_13_never_assigns_outside_pools() {
     );
 }
 
+// Covers SV-104, SV-105, SV-133.
 #[test]
-fn sv_104_sv_105_sv_133_server_duid_is_same_for_all_partners_and_addresses() {
+fn server_duid_is_same_for_all_partners_and_addresses() {
     // Only the IPv6 destination matters, not the link-layer destination.
     for me in ["fe-a", "fe-b"] {
         let mut fx = Fixture::with(me, network());

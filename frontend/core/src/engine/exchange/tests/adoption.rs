@@ -70,7 +70,9 @@ pub(super) fn commit_batches(
                 });
             }
         }
-        let (sequence, stamp) = (batch.sequence, fx.cluster_now());
+
+        let sequence = batch.sequence;
+        let stamp = fx.cluster_now();
         events.push(StoreEvent::Batch(BatchOutcome {
             sequence,
             unseen: Default::default(),
@@ -105,8 +107,9 @@ fn record(fx: &Fixture, update: &LeaseUpdate, index: LogIndex) -> Lease {
     }
 }
 
+// Covers R7.
 #[test]
-fn r7_unrecorded_lease_is_adopted_before_reply() {
+fn unrecorded_lease_is_adopted_before_reply() {
     for claimed in [PARTNER_ADDR, CLOSED] {
         for message in [Msg::renew(), Msg::rebind()] {
             let mut fx = with_partner_down();
@@ -135,8 +138,9 @@ fn r7_unrecorded_lease_is_adopted_before_reply() {
     }
 }
 
+// Covers R7.
 #[test]
-fn r7_no_adoption_in_live_partners_range() {
+fn no_adoption_in_live_partners_range() {
     let mut fx = Fixture::new();
     fx.commit();
     let count_adoptions = |fx: &mut Fixture, claimed: &str, xid: u8| {
@@ -159,8 +163,9 @@ fn r7_no_adoption_in_live_partners_range() {
     assert_eq!(count_adoptions(&mut fx, PARTNER_ADDR, 3), 1);
 }
 
+// Covers R7.
 #[test]
-fn r7_refused_adoption_gets_no_answer() {
+fn refused_adoption_gets_no_answer() {
     let mut fx = with_partner_down();
     fx.commit();
     assert!(fx.send(Msg::renew().na(1, &[PARTNER_ADDR])).is_none());
@@ -182,8 +187,9 @@ fn r7_refused_adoption_gets_no_answer() {
     );
 }
 
+// Covers R7.
 #[test]
-fn r7_no_adoption_or_answer_while_disconnected() {
+fn no_adoption_or_answer_while_disconnected() {
     let mut fx = with_partner_down();
     fx.commit();
     fx.engine.disconnected(fx.now);
@@ -193,8 +199,9 @@ fn r7_no_adoption_or_answer_while_disconnected() {
     assert_eq!(fx.discarded(Discard::UnrecordedLease), 1);
 }
 
+// Covers R7.
 #[test]
-fn r7_adoption_timeout_drops_message() {
+fn adoption_timeout_drops_message() {
     let mut fx = with_partner_down();
     fx.commit();
     assert!(fx.send(Msg::renew().na(1, &[PARTNER_ADDR])).is_none());
@@ -209,8 +216,9 @@ fn r7_adoption_timeout_drops_message() {
     assert_eq!(reply.na().one(), prefix(PARTNER_ADDR));
 }
 
+// Covers R7.
 #[test]
-fn r7_at_most_two_claims_per_message_and_one_per_address() {
+fn at_most_two_claims_per_message_and_one_per_address() {
     let mut fx = with_partner_down();
     fx.commit();
     let three = ["2001:db8:1::1811", "2001:db8:1::1812", "2001:db8:1::1813"];
@@ -227,8 +235,9 @@ fn r7_at_most_two_claims_per_message_and_one_per_address() {
     assert!(adoptions(&batches(&mut fx)).is_empty());
 }
 
+// Covers R7.
 #[test]
-fn r7_address_and_prefix_of_one_message_are_adopted_together() {
+fn address_and_prefix_of_one_message_are_adopted_together() {
     let mut fx = with_partner_down();
     fx.commit();
     let delegated = "2001:db8:8000:8100::/56";
@@ -246,8 +255,9 @@ fn r7_address_and_prefix_of_one_message_are_adopted_together() {
     );
 }
 
+// Covers R7.
 #[test]
-fn r7_claims_are_limited_in_number() {
+fn claims_are_limited_in_number() {
     let mut fx = Fixture::with_hold_limit("fe-a", network(), 4096);
     fx.liveness("fe-b", false);
     fx.commit();
@@ -287,8 +297,9 @@ fn r7_claims_are_limited_in_number() {
     assert_eq!(refuse_all(&mut fx), 20, "refills at 200 per second");
 }
 
+// Covers FO-209.
 #[test]
-fn fo_209_store_revives_expired_lease_with_unreported_extension() {
+fn store_revives_expired_lease_with_unreported_extension() {
     // In our own range, a partner's, and a closed one.
     for expired in ["2001:db8:1::1010", PARTNER_ADDR, CLOSED] {
         for message in [Msg::renew(), Msg::rebind()] {
@@ -309,8 +320,9 @@ fn fo_209_store_revives_expired_lease_with_unreported_extension() {
 }
 
 /// Regression test (soak seed 1795421089252): a client that times out and starts over must keep its new lease.
+// Covers R9.
 #[test]
-fn r9_held_message_does_not_release_newer_lease() {
+fn held_message_does_not_release_newer_lease() {
     let mut fx = with_partner_down();
     fx.commit();
     assert!(fx.send(Msg::rebind().na(1, &[CLOSED])).is_none());
@@ -352,8 +364,9 @@ fn released(fx: &mut Fixture) -> String {
     leased
 }
 
+// Covers R2.
 #[test]
-fn r2_unreported_release_is_undone_without_the_store() {
+fn unreported_release_is_undone_without_the_store() {
     let mut fx = Fixture::new();
     let leased = released_locally(&mut fx);
     fx.engine.disconnected(fx.now);
@@ -363,8 +376,9 @@ fn r2_unreported_release_is_undone_without_the_store() {
     assert_eq!(reply.na().one().to_string(), leased);
 }
 
+// Covers SV-363, FO-502.
 #[test]
-fn sv_363_fo_502_returning_client_regains_lease_not_yet_freed() {
+fn returning_client_regains_lease_not_yet_freed() {
     for request in [
         Msg::request().xid([9, 9, 9]).na(1, &[]),
         Msg::request().xid([9, 9, 9]).na(1, &["2001:db8:1::1077"]),
@@ -394,8 +408,9 @@ fn sv_363_fo_502_returning_client_regains_lease_not_yet_freed() {
     }
 }
 
+// Covers SV-334.
 #[test]
-fn sv_334_renew_after_release_requires_adoption() {
+fn renew_after_release_requires_adoption() {
     for message in [Msg::renew(), Msg::rebind()] {
         let mut fx = Fixture::new();
         let leased = released(&mut fx);
@@ -421,8 +436,9 @@ fn sv_334_renew_after_release_requires_adoption() {
     }
 }
 
+// Covers SV-313.
 #[test]
-fn sv_313_refused_lease_is_replaced_and_all_ias_share_one_reply() {
+fn refused_lease_is_replaced_and_all_ias_share_one_reply() {
     let mut fx = Fixture::new();
     let leased = released(&mut fx);
     assert!(
@@ -436,8 +452,9 @@ fn sv_313_refused_lease_is_replaced_and_all_ias_share_one_reply() {
     answers[0].pd().one();
 }
 
+// Covers FO-904.
 #[test]
-fn fo_904_returning_client_gets_new_lease_while_disconnected() {
+fn returning_client_gets_new_lease_while_disconnected() {
     let mut fx = Fixture::new();
     let leased = released(&mut fx);
     fx.engine.disconnected(fx.now);
@@ -461,8 +478,9 @@ fn held_renew_does_not_undo_release() {
     assert!(adoptions(&batches(&mut fx)).is_empty());
 }
 
+// Covers SV-363.
 #[test]
-fn sv_363_a_client_gets_the_leases_of_all_its_ias_again() {
+fn a_client_gets_the_leases_of_all_its_ias_again() {
     let mut fx = Fixture::new();
     fx.commit();
     let with_all_ias = |message: Msg, listed: &[String]| {

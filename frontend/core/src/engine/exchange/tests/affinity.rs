@@ -273,8 +273,9 @@ fn in_order_assigns_addresses_with_affinity_last() {
     assert_eq!(assign(&mut fx, 1), Some(first));
 }
 
+// Covers SV-214.
 #[test]
-fn sv_214_hashed_leases_are_not_sequential() {
+fn hashed_leases_are_not_sequential() {
     let mut fx = Fixture::new();
     let assigned: Vec<Prefix> = (0..8)
         .map(|client| assign(&mut fx, client).expect("a lease"))

@@ -74,7 +74,9 @@ fn messages_that_make_no_new_lease_allocate_nothing() {
         let reply = fx
             .send(Msg::request().na(1, &[]).pd(2, &[]))
             .expect("a Reply");
-        let (address, prefix) = (reply.na().one().to_string(), reply.pd().one().to_string());
+        let address = reply.na().one().to_string();
+        let prefix = reply.pd().one().to_string();
+
         let with_leases = |message: Msg| message.na(1, &[&address]).pd(2, &[&prefix]);
         let messages = [
             ("Solicit", Msg::solicit().na(7, &[]).pd(8, &[])),
@@ -84,6 +86,7 @@ fn messages_that_make_no_new_lease_allocate_nothing() {
             ("Confirm", Msg::of(msg::CONFIRM).na(1, &[&address])),
             ("Information-request", Msg::of(msg::INFORMATION_REQUEST)),
         ];
+
         for (name, message) in messages {
             let bytes = if is_relayed {
                 via_port(b"port-1", message)
@@ -119,8 +122,9 @@ fn new_lease_allocates_only_relay_path() {
     assert_eq!((direct, relayed), (Some(0), Some(1)));
 }
 
+// Covers LQ-07.
 #[test]
-fn lq_07_renewal_reports_relay_path_only_if_changed() {
+fn renewal_reports_relay_path_only_if_changed() {
     let mut fx = fixture();
     let reply = fx
         .send_relayed(&via_port(b"port-1", Msg::request().na(1, &[])))

@@ -110,8 +110,9 @@ fn fixture() -> Fixture {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 300, failure_persistence: None, ..ProptestConfig::default() })]
 
+    // Covers SV-303.
     #[test]
-    fn sv_303_a_request_gets_what_was_advertised(
+    fn a_request_gets_what_was_advertised(
         steps in prop::collection::vec((prop::collection::vec(ia_request(), 1..5), any::<u8>()), 1..6)
     ) {
         let mut fx = fixture();

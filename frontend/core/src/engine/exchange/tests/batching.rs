@@ -146,8 +146,9 @@ fn a_full_batch_does_not_wait() {
     assert_eq!(batch_sizes(&fx), [1, 1, 1, 1, 4, 4]);
 }
 
+// Covers FO-903.
 #[test]
-fn fo_903_commit_wait_updates_are_sent_on_next_ack_or_after_5_ms() {
+fn commit_wait_updates_are_sent_on_next_ack_or_after_5_ms() {
     let mut fx = fixture(200, 1024);
     request(&mut fx, 0..10);
     assert_eq!(batch_sizes(&fx), [1]);

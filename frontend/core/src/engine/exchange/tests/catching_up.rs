@@ -97,8 +97,9 @@ fn short_stall_or_known_client_needs_no_catch_up() {
     );
 }
 
+// Covers FO-904.
 #[test]
-fn fo_904_unresponsive_store_delays_replies_by_300_ms_without_loss() {
+fn unresponsive_store_delays_replies_by_300_ms_without_loss() {
     let mut fx = Fixture::with_hold_limit("fe-a", network(), 4096);
     stall(&mut fx, 2000);
     for client in 0..300_u16 {
@@ -211,9 +212,11 @@ fn held_message_is_answered_once_after_link_id_changes() {
         fx.send_relayed(&relayed("2001:db8:1::1", &[], request))
             .is_none()
     );
+
     let mut wire = network();
     wire.version = 2;
-    (wire.links[0].id, wire.links[1].id) = (7, 8);
+    wire.links[0].id = 7;
+    wire.links[1].id = 8;
     fx.event(StoreEvent::Network(validated(wire)));
     let mut answers = fx.commit().len();
     assert_eq!(
@@ -221,6 +224,7 @@ fn held_message_is_answered_once_after_link_id_changes() {
         1,
         "awaiting a binding update"
     );
+
     for _ in 0..30 {
         answers += fx.wait(100).len() + complete_referrals(&mut fx).len();
     }
@@ -229,11 +233,13 @@ fn held_message_is_answered_once_after_link_id_changes() {
 
 #[test]
 fn catches_up_before_withdrawing_lease() {
-    let (mut fx, fixed) = (Fixture::new(), "2001:db8:1::90");
+    let mut fx = Fixture::new();
+    let fixed = "2001:db8:1::90";
     fx.commit();
     fx.engine.disconnected(fx.now);
     assert!(fx.send(Msg::renew().na(1, &[fixed])).is_none());
     assert!(fx.resume().is_empty() && fx.liveness("fe-b", false).is_empty());
+
     reserve(&mut fx, &host(DUID, &[fixed]), &Access::Open);
     let replies = fx.commit();
     assert_eq!((replies.len(), replies[0].na().one()), (1, prefix(fixed)));

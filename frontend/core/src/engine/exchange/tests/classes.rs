@@ -42,8 +42,9 @@ fn info_request() -> Msg {
     Msg::of(msg::INFORMATION_REQUEST).oro(&[opt::DNS_SERVERS])
 }
 
+// Covers SV-157.
 #[test]
-fn sv_157_fields_of_the_client_match_byte_for_byte() {
+fn fields_of_the_client_match_byte_for_byte() {
     use v1::ClientField::{Architecture, Duid, UserClass, VendorClass};
     let vendor = [&[0, 0, 0, 9][..], b"box"].concat();
     let vendor_class = |enterprise: u8, items: &[&[u8]]| {
@@ -100,8 +101,9 @@ fn sv_157_fields_of_the_client_match_byte_for_byte() {
     }
 }
 
+// Covers SV-156, SV-157.
 #[test]
-fn sv_156_sv_157_relay_fields_match_and_innermost_relay_wins() {
+fn relay_fields_match_and_innermost_relay_wins() {
     use v1::ClientField::{InterfaceId, LinkLayer, Relay, RelayId, RemoteId, SubscriberId};
     let remote = [&[0, 0, 0, 9][..], b"r1"].concat();
     let mac: &[u8] = &[0, 1, 2, 0, 0, 0, 0, 9];
@@ -155,8 +157,9 @@ fn sv_156_sv_157_relay_fields_match_and_innermost_relay_wins() {
     ));
 }
 
+// Covers SV-157.
 #[test]
-fn sv_157_all_tests_of_a_class_must_hold() {
+fn all_tests_of_a_class_must_hold() {
     let mut wire = network_with_class(v1::ClientField::Duid, DUID);
     let phone = v1::ClientTest {
         field: v1::ClientField::UserClass.into(),
@@ -171,8 +174,9 @@ fn sv_157_all_tests_of_a_class_must_hold() {
     ));
 }
 
+// Covers SV-157.
 #[test]
-fn sv_157_class_pool_assigns_only_to_members_but_renews_former_members() {
+fn class_pool_assigns_only_to_members_but_renews_former_members() {
     let mut wire = network_with_class(v1::ClientField::UserClass, b"phone");
     wire.pools[0].classes = vec!["c".into()];
     let phone = |message: Msg| message.opt(15, b"\0\x05phone");
@@ -194,8 +198,9 @@ fn sv_157_class_pool_assigns_only_to_members_but_renews_former_members() {
     );
 }
 
+// Covers SV-157.
 #[test]
-fn sv_157_class_selects_pool() {
+fn class_selects_pool() {
     let mut wire = network_with_class(v1::ClientField::UserClass, b"phone");
     wire.pools.push(pool(
         "a2",
@@ -223,8 +228,9 @@ fn sv_157_class_selects_pool() {
     assert!(prefix("2001:db8:1::1000/116").contains(phone));
 }
 
+// Covers SV-153.
 #[test]
-fn sv_153_selector_must_match_relay_and_all_fields() {
+fn selector_must_match_relay_and_all_fields() {
     let mut wire = network();
     wire.links[1].selectors = vec![v1::LinkSelector {
         relay: ip("2001:db8:ff::1").octets().to_vec(),
@@ -325,8 +331,9 @@ fn in_quarantine(with_ranges: bool) -> (Fixture, String, String) {
     )
 }
 
+// Covers SV-157.
 #[test]
-fn sv_157_former_class_member_is_moved_at_renewal() {
+fn former_class_member_is_moved_at_renewal() {
     for renew in [Msg::renew, Msg::rebind] {
         let (mut fx, address, delegated) = in_quarantine(true);
         let renewal = |class: &str, address: &[&str], delegated: &[&str]| {
@@ -396,8 +403,9 @@ fn is_released(fx: &mut Fixture, address: &str) -> bool {
     })
 }
 
+// Covers SV-157.
 #[test]
-fn sv_157_former_class_member_solicits_from_permitted_pool() {
+fn former_class_member_solicits_from_permitted_pool() {
     let (mut fx, address, _) = in_quarantine(true);
     let offered = fx
         .send(with_user_class("known", Msg::solicit().na(1, &[&address])))
@@ -414,8 +422,9 @@ fn sv_157_former_class_member_solicits_from_permitted_pool() {
     assert!(prefix("2001:db8:1::8000/116").contains(offered));
 }
 
+// Covers SV-157.
 #[test]
-fn sv_157_client_is_not_moved_without_replacement_lease() {
+fn client_is_not_moved_without_replacement_lease() {
     // The other pools have no range here yet, or are for other classes.
     for class in ["known", "neither"] {
         let (mut fx, address, delegated) = in_quarantine(false);
@@ -428,8 +437,9 @@ fn sv_157_client_is_not_moved_without_replacement_lease() {
     }
 }
 
+// Covers SV-157.
 #[test]
-fn sv_157_lease_limit_does_not_block_pool_move() {
+fn lease_limit_does_not_block_pool_move() {
     let mut wire = quarantine();
     wire.limits = Some(v1::Limits {
         leases_per_client: Some(1),

@@ -43,7 +43,8 @@ fn commit_batches(fx: &mut Fixture, refusal: Option<UpdateRefusal>) -> Vec<Respo
             })
         };
         let refused = batch.updates.iter().filter_map(refuse).collect();
-        let (sequence, stamp) = (batch.sequence, fx.cluster_now());
+        let sequence = batch.sequence;
+        let stamp = fx.cluster_now();
         fx.event(StoreEvent::Batch(BatchOutcome {
             sequence,
             unseen: Default::default(),
@@ -56,8 +57,9 @@ fn commit_batches(fx: &mut Fixture, refusal: Option<UpdateRefusal>) -> Vec<Respo
     fx.wait(0)
 }
 
+// Covers FO-903, FO-210.
 #[test]
-fn fo_903_fo_210_reply_waits_for_commit() {
+fn reply_waits_for_commit() {
     let mut fx = fixture();
     assert!(fx.send(Msg::request().na(1, &[])).is_none());
     assert!(fx.wait(50).is_empty());
@@ -73,8 +75,9 @@ fn fo_903_fo_210_reply_waits_for_commit() {
     assert!(fx.wait(1000).is_empty(), "once");
 }
 
+// Covers FO-903, FO-106.
 #[test]
-fn fo_903_fo_106_reply_is_sent_on_commit_timeout() {
+fn reply_is_sent_on_commit_timeout() {
     let mut fx = fixture();
     fx.engine.disconnected(fx.now);
     assert!(fx.send(Msg::request().na(1, &[])).is_none());
@@ -88,8 +91,9 @@ fn fo_903_fo_106_reply_is_sent_on_commit_timeout() {
     assert!(fx.now < fx.engine.send_before());
 }
 
+// Covers FO-903.
 #[test]
-fn fo_903_reply_without_commit_wait_lease_is_immediate() {
+fn reply_without_commit_wait_lease_is_immediate() {
     let mut fx = fixture();
     assert!(
         fx.send(Msg::solicit().na(1, &[])).is_some(),
@@ -110,8 +114,9 @@ fn fo_903_reply_without_commit_wait_lease_is_immediate() {
     );
 }
 
+// Covers FO-903.
 #[test]
-fn fo_903_reply_is_dropped_if_store_refuses() {
+fn reply_is_dropped_if_store_refuses() {
     let mut fx = fixture();
     assert!(fx.send(Msg::request().na(1, &[])).is_none());
     assert!(commit_batches(&mut fx, Some(UpdateRefusal::NotGranted)).is_empty());
@@ -119,8 +124,9 @@ fn fo_903_reply_is_dropped_if_store_refuses() {
     assert_eq!(fx.engine.status(fx.now).pending_replies, 0);
 }
 
+// Covers R4.
 #[test]
-fn r4_each_pending_reply_is_checked_when_sent() {
+fn each_pending_reply_is_checked_when_sent() {
     // The thread was stopped for longer than `send` allows.
     let mut fx = fixture();
     assert!(fx.send(Msg::request().na(1, &[])).is_none());
@@ -141,8 +147,9 @@ fn r4_each_pending_reply_is_checked_when_sent() {
     assert_eq!(fx.discarded(Discard::SentTooLate), 1);
 }
 
+// Covers R4.
 #[test]
-fn r4_batch_inherits_deadline_of_pending_reply() {
+fn batch_inherits_deadline_of_pending_reply() {
     let mut fx = fixture();
     assert!(fx.send(Msg::request().na(1, &[])).is_none());
     let computed = fx.now;
@@ -153,8 +160,9 @@ fn r4_batch_inherits_deadline_of_pending_reply() {
     assert!(computed + std::time::Duration::from_millis(1001) >= fx.engine.send_before());
 }
 
+// Covers R4.
 #[test]
-fn r4_clock_jump_drops_pending_replies() {
+fn clock_jump_drops_pending_replies() {
     let mut fx = fixture();
     assert!(fx.send(Msg::request().na(1, &[])).is_none());
     fx.engine.clock_jumped(fx.now, std::time::Duration::MAX);
@@ -162,8 +170,9 @@ fn r4_clock_jump_drops_pending_replies() {
     assert_eq!(fx.discarded(Discard::SentTooLate), 1);
 }
 
+// Covers FO-903.
 #[test]
-fn fo_903_replies_are_immediate_when_queue_is_full() {
+fn replies_are_immediate_when_queue_is_full() {
     let mut fx = fixture();
     fx.lease(
         "2001:db8:1::1810",
@@ -191,8 +200,9 @@ fn fo_903_replies_are_immediate_when_queue_is_full() {
     assert_eq!(batch_sizes, [256, 256, 256, 256]);
 }
 
+// Covers FO-903, R4.
 #[test]
-fn fo_903_r4_commit_wait_must_be_shorter_than_send_margin() {
+fn commit_wait_must_be_shorter_than_send_margin() {
     let refused = |wait_ms: u32| {
         let mut wire = network();
         wire.pools[0].commit_wait_ms = wait_ms;
@@ -212,8 +222,9 @@ fn fo_903_r4_commit_wait_must_be_shorter_than_send_margin() {
     );
 }
 
+// Covers FO-903.
 #[test]
-fn fo_903_held_message_with_pending_reply_is_answered_once() {
+fn held_message_with_pending_reply_is_answered_once() {
     let mut wire = network();
     wire.pools[0].commit_wait_ms = 200;
     let mut fx = Fixture::loading("fe-a", wire);

@@ -11,8 +11,9 @@ fn confirm() -> Msg {
     Msg::of(msg::CONFIRM)
 }
 
+// Covers SV-321.
 #[test]
-fn sv_321_on_link_check_sets_top_level_status() {
+fn on_link_check_sets_top_level_status() {
     let mut fx = Fixture::new();
     let on_link = fx
         .send(
@@ -38,8 +39,9 @@ fn sv_321_on_link_check_sets_top_level_status() {
     );
 }
 
+// Covers SV-322, TRAP-3.
 #[test]
-fn sv_322_trap_3_no_address_or_no_link_no_answer() {
+fn confirm_without_an_address_or_a_link_gets_no_answer() {
     let mut fx = Fixture::new();
     for silent in [
         confirm(),
@@ -57,8 +59,9 @@ fn sv_322_trap_3_no_address_or_no_link_no_answer() {
     assert_eq!(fx.discarded(Discard::UnknownLinkConfirm), 1);
 }
 
+// Covers SV-323.
 #[test]
-fn sv_323_another_clients_address_is_on_link() {
+fn another_clients_address_is_on_link() {
     let mut fx = Fixture::new();
     fx.lease("2001:db8:1::1810", OTHER_DUID, 1, LeaseState::Active);
     let reply = fx
@@ -67,8 +70,9 @@ fn sv_323_another_clients_address_is_on_link() {
     assert_eq!((reply.status, reply.ias.len()), (Some(status::SUCCESS), 0));
 }
 
+// Covers SV-324.
 #[test]
-fn sv_324_an_ia_pd_in_a_confirm_is_ignored() {
+fn an_ia_pd_in_a_confirm_is_ignored() {
     let mut fx = Fixture::new();
     let reply = fx
         .send(
@@ -80,8 +84,9 @@ fn sv_324_an_ia_pd_in_a_confirm_is_ignored() {
     assert_eq!(reply.status, Some(status::SUCCESS));
 }
 
+// Covers SV-351.
 #[test]
-fn sv_351_configuration_without_leases_with_or_without_a_client_id() {
+fn information_request_gets_options_with_or_without_a_client_id() {
     let mut fx = Fixture::new();
     for (message, client_id) in [
         (Msg::bare(msg::INFORMATION_REQUEST), None),
@@ -103,8 +108,9 @@ fn sv_351_configuration_without_leases_with_or_without_a_client_id() {
     }
 }
 
+// Covers FO-911.
 #[test]
-fn fo_911_stateless_messages_are_answered_without_a_session() {
+fn stateless_messages_are_answered_without_a_session() {
     // No lease is loaded and no range granted. There is only the configuration.
     let mut fx = Fixture::loading("fe-a", network());
     assert!(fx.send(confirm().na(1, &["2001:db8:1::7"])).is_some());

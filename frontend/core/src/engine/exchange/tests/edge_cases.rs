@@ -43,21 +43,25 @@ fn apply_network(fx: &mut Fixture, mut wire: v1::Network, version: u64) {
     fx.event(StoreEvent::Network(super::fixture::validated(wire)));
 }
 
+// Covers R7.
 #[test]
-fn r7_quarantined_lease_is_withdrawn_only_within_autonomy() {
-    let (mut fx, address) = (unlimited_fixture(), "2001:db8:1::1010");
+fn quarantined_lease_is_withdrawn_only_within_autonomy() {
+    let mut fx = unlimited_fixture();
+    let address = "2001:db8:1::1010";
     fx.lease(address, DUID, 1, LeaseState::Abandoned);
     let reply = fx
         .send(message_for(msg::RENEW, DUID, address))
         .expect("a Reply");
     assert!(reply.na().leases.contains(&(prefix(address), 0, 0)));
+
     fx.wait(30 * 86_400_000);
     let reply = fx.send_and_wait(message_for(msg::RENEW, DUID, address).xid([9, 9, 9]));
     assert!(reply.is_none(), "{reply:?}");
 }
 
+// Covers SV-371.
 #[test]
-fn sv_371_declined_address_is_never_assigned() {
+fn declined_address_is_never_assigned() {
     for state in [None, Some(LeaseState::Abandoned), Some(LeaseState::Reset)] {
         for committed in [false, true] {
             let mut fx = unlimited_fixture();
@@ -100,13 +104,16 @@ fn sv_371_declined_address_is_never_assigned() {
     }
 }
 
+// Covers FO-113.
 #[test]
-fn fo_113_lease_of_removed_pool_is_never_extended() {
+fn lease_of_removed_pool_is_never_extended() {
     for relayed_by in [None, Some("2001:db8:1::1")] {
         let mut fx = unlimited_fixture();
-        let leased = fx.send(Msg::request().na(1, &[])).expect("a Reply");
-        let (leased, valid) = (leased.na().one().to_string(), leased.na().leases[0].2);
+        let reply = fx.send(Msg::request().na(1, &[])).expect("a Reply");
+        let leased = reply.na().one().to_string();
+        let valid = reply.na().leases[0].2;
         fx.commit();
+
         let mut wire = unlimited_network();
         wire.pools.remove(0);
         // The other pool keeps its ID.
@@ -115,6 +122,7 @@ fn fo_113_lease_of_removed_pool_is_never_extended() {
         apply_network(&mut fx, wire, 2);
         fx.wait(100_000);
         fx.commit();
+
         for kind in KINDS
             .into_iter()
             .filter(|kind| *kind != msg::INFORMATION_REQUEST)
@@ -136,6 +144,7 @@ fn fo_113_lease_of_removed_pool_is_never_extended() {
                 }
             }
         }
+
         // A new client gets `NoAddrsAvail`.
         let answer = send_checked(
             &mut fx,
@@ -146,20 +155,24 @@ fn fo_113_lease_of_removed_pool_is_never_extended() {
     }
 }
 
+// Covers FO-113, SV-155.
 #[test]
-fn fo_113_sv_155_messages_from_removed_link_are_dropped() {
+fn messages_from_removed_link_are_dropped() {
     let mut fx = unlimited_fixture();
     let leased = fx
         .send(Msg::request().na(1, &[]).pd(1, &[]))
         .expect("a Reply");
-    let (address, delegated) = (leased.na().one().to_string(), leased.pd().one().to_string());
+    let address = leased.na().one().to_string();
+    let delegated = leased.pd().one().to_string();
     fx.commit();
+
     let mut wire = unlimited_network();
     wire.links.remove(0);
     wire.links[0].id = 2;
     wire.pools.clear();
     wire.relationships[0].pools.clear();
     apply_network(&mut fx, wire, 2);
+
     for kind in KINDS {
         let message = match kind {
             msg::INFORMATION_REQUEST => minimal_message(kind),
@@ -178,14 +191,16 @@ fn fo_113_sv_155_messages_from_removed_link_are_dropped() {
     }
     let dropped = fx.discarded(Discard::NoLink) + fx.discarded(Discard::UnknownLinkConfirm);
     assert_eq!(dropped, 2 * KINDS.len() as u64);
+
     // The link comes back, and the lease is still there.
     apply_network(&mut fx, unlimited_network(), 3);
     let again = send_checked(&mut fx, Msg::renew().na(1, &[&address]).as_ref()).expect("a Reply");
     assert_eq!(again.na().one().to_string(), address);
 }
 
+// Covers PD-02, PD-04.
 #[test]
-fn pd_02_pd_04_prefixes_of_every_length_in_every_message() {
+fn only_the_pools_prefix_length_is_assigned_whatever_length_is_requested() {
     for kind in KINDS
         .into_iter()
         .filter(|kind| *kind != msg::INFORMATION_REQUEST)
@@ -226,8 +241,9 @@ fn pd_02_pd_04_prefixes_of_every_length_in_every_message() {
     }
 }
 
+// Covers SV-109, SV-110.
 #[test]
-fn sv_109_sv_110_all_repeated_options_are_counted() {
+fn all_repeated_options_are_counted() {
     let mut fx = unlimited_fixture();
     let repeated = (0..250)
         .fold(Msg::solicit(), |message, _| message.elapsed_ms(1))
@@ -242,8 +258,9 @@ fn sv_109_sv_110_all_repeated_options_are_counted() {
     );
 }
 
+// Covers SV-115, SV-131.
 #[test]
-fn sv_115_sv_131_extreme_values_do_not_wrap() {
+fn extreme_values_do_not_wrap() {
     for elapsed in [0, 1, 0x7fff, 0x8000, u16::MAX] {
         let mut fx = unlimited_fixture();
         for (iaid, xid) in [(0, [0; 3]), (u32::MAX, [0xff; 3]), (1 << 31, [0x80, 0, 0])] {
@@ -264,17 +281,20 @@ fn sv_115_sv_131_extreme_values_do_not_wrap() {
 }
 
 /// A frontend whose clocks, epoch and log index are near their highest values.
+// Covers FO-909.
 #[test]
-fn fo_909_clocks_and_indexes_near_maximum_do_not_wrap() {
+fn clocks_and_indexes_near_maximum_do_not_wrap() {
     let wire = {
         let mut wire = unlimited_network();
         for pool in &mut wire.pools {
-            (pool.preferred_lifetime_secs, pool.valid_lifetime_secs) = (u32::MAX, u32::MAX);
+            pool.preferred_lifetime_secs = u32::MAX;
+            pool.valid_lifetime_secs = u32::MAX;
             pool.autonomy_ms = u64::MAX;
         }
         fill_defaults(&mut wire);
         Arc::new(Network::from_wire(&wire).expect("valid"))
     };
+
     for nanos in [u64::MAX - 10_000_000_000, u64::MAX - 1] {
         let settings = Settings {
             frontend: super::fixture::frontend("fe-a"),
@@ -288,7 +308,9 @@ fn fo_909_clocks_and_indexes_near_maximum_do_not_wrap() {
             link: Some("lan".into()),
             relays: true,
         }]);
-        let (mut sink, mut to_store) = (Sink::default(), Vec::new());
+
+        let mut sink = Sink::default();
+        let mut to_store = Vec::new();
         let mut now = LocalTime::from_nanos(nanos);
         engine.connected(now);
         engine.drain(now, &mut to_store);
@@ -310,6 +332,7 @@ fn fo_909_clocks_and_indexes_near_maximum_do_not_wrap() {
             }),
             &mut sink,
         );
+
         let done = Some(LogIndex(u64::MAX - 100));
         let load = leasehold_model::session::LoadChunk {
             leases: vec![],
@@ -319,6 +342,7 @@ fn fo_909_clocks_and_indexes_near_maximum_do_not_wrap() {
             ..Default::default()
         };
         engine.apply(now, FromStore::Load(load), &mut sink);
+
         for round in 0..20u64 {
             engine.drain(now, &mut to_store);
             for message in std::mem::take(&mut to_store) {
@@ -340,6 +364,7 @@ fn fo_909_clocks_and_indexes_near_maximum_do_not_wrap() {
                 };
                 engine.apply(now, FromStore::Entry(entry), &mut sink);
             }
+
             let message = Msg::request()
                 .xid([1, 1, u8::try_from(round).unwrap_or(0)])
                 .na(1, &[]);
@@ -356,6 +381,7 @@ fn fo_909_clocks_and_indexes_near_maximum_do_not_wrap() {
             engine.tick(now, &mut sink);
             now = now + Duration::from_secs(1);
         }
+
         assert_eq!(engine.counters().packets, 20);
         let _ = (
             engine.status(now),
@@ -375,8 +401,9 @@ const HOSTILE: [&[u8]; 6] = [
     b"h4x\0\x7f\xe2\x80\xae",
 ];
 
+// Covers SV-106, SEC-09.
 #[test]
-fn sv_106_sec_09_client_and_relay_strings_are_never_printed_raw() {
+fn client_and_relay_strings_are_never_printed_raw() {
     for text in HOSTILE {
         let mut fx = unlimited_fixture();
         fx.to_store.clear();
@@ -434,12 +461,15 @@ fn sv_106_sec_09_client_and_relay_strings_are_never_printed_raw() {
     }
 }
 
+// Covers SV-311.
 #[test]
-fn sv_311_a_delegated_prefix_of_length_128_is_not_off_link() {
+fn a_delegated_prefix_of_length_128_is_not_off_link() {
     let mut wire = unlimited_network();
     let pool = &mut wire.pools[1];
-    (pool.length_bits, pool.last) = (128, prefix("2001:db8:8000::ff").ip().octets().to_vec());
+    pool.length_bits = 128;
+    pool.last = prefix("2001:db8:8000::ff").ip().octets().to_vec();
     let mut fx = Fixture::with("fe-a", wire);
+
     let offered = fx.send(Msg::solicit().pd(1, &[])).unwrap().pd().one();
     for message in [Msg::request(), Msg::renew(), Msg::rebind()] {
         assert_eq!(
@@ -451,6 +481,7 @@ fn sv_311_a_delegated_prefix_of_length_128_is_not_off_link() {
         );
         fx.commit();
     }
+
     assert_eq!(
         fx.send(Msg::solicit().pd(1, &[])).unwrap().pd().one(),
         offered

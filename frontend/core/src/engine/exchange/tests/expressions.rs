@@ -41,8 +41,9 @@ fn gets_servers(fx: &mut Fixture, message: Msg) -> bool {
     answer.option(opt::DNS_SERVERS) == Some(ip(SERVERS).octets().as_slice())
 }
 
+// Covers SV-157.
 #[test]
-fn sv_157_an_expression_sees_the_message_its_relays_and_its_link() {
+fn an_expression_sees_the_message_its_relays_and_its_link() {
     let inner = Msg::of(msg::INFORMATION_REQUEST)
         .xid([0, 1, 0])
         .oro(&[opt::DNS_SERVERS]);
@@ -65,8 +66,9 @@ fn sv_157_an_expression_sees_the_message_its_relays_and_its_link() {
     assert!(!gets_servers(&mut fx, Msg::of(msg::INFORMATION_REQUEST)));
 }
 
+// Covers SV-157.
 #[test]
-fn sv_157_keys_and_expression_of_a_class_must_both_hold() {
+fn keys_and_expression_of_a_class_must_both_hold() {
     let tests = vec![v1::ClientTest {
         field: v1::ClientField::Duid.into(),
         values: vec![DUID.to_vec()],
@@ -87,8 +89,9 @@ fn sv_157_keys_and_expression_of_a_class_must_both_hold() {
     ));
 }
 
+// Covers SV-157.
 #[test]
-fn sv_157_pool_class_follows_leases_and_keeps_its_precedence() {
+fn pool_class_follows_leases_and_keeps_its_precedence() {
     let later = v1::Class {
         options: options(&[(23, &[9; 16])]),
         ..class("later", "member('ALL')")
@@ -108,8 +111,9 @@ fn sv_157_pool_class_follows_leases_and_keeps_its_precedence() {
     );
 }
 
+// Covers SV-306.
 #[test]
-fn sv_306_class_overrides_preference_but_not_server_duid() {
+fn class_overrides_preference_but_not_server_duid() {
     let prefer = |test: &str, preference| v1::Class {
         preference: Some(preference),
         ..class(&test[7..10], test)
@@ -140,8 +144,9 @@ fn sv_306_class_overrides_preference_but_not_server_duid() {
     assert!(servers.iter().all(|server| *server == servers[0]));
 }
 
+// Covers SEC-02.
 #[test]
-fn sec_02_class_limits_override_link_limits() {
+fn class_limits_override_link_limits() {
     let limited = |limits| v1::Class {
         limits: Some(limits),
         ..class("c", "option[200].exists")
@@ -200,8 +205,9 @@ fn sec_02_class_limits_override_link_limits() {
     assert_eq!(answered.count(), 3);
 }
 
+// Covers SEC-06.
 #[test]
-fn sec_06_costly_message_cannot_bypass_drop_class() {
+fn costly_message_cannot_bypass_drop_class() {
     // Unlike `==`, this cannot be decided by a lookup.
     let costly = ["user-class.data[*] > 'a'"; 300].join(" or ");
     let mut fx = fixture(vec![

@@ -85,8 +85,9 @@ fn held_messages_are_answered_when_load_completes() {
     assert_eq!(fx.load_done().len(), 1);
 }
 
+// Covers SV-344.
 #[test]
-fn sv_344_unknown_lease_is_not_withdrawn_while_loading() {
+fn unknown_lease_is_not_withdrawn_while_loading() {
     let mut fx = loading();
     assert!(fx.send(Msg::renew().na(1, &["2001:db8:1::1042"])).is_none());
     assert!(

@@ -87,8 +87,9 @@ fn reload(fx: &mut Fixture, epoch: u64) {
     }));
 }
 
+// Covers R10.
 #[test]
-fn r10_host_gets_fixed_leases_for_any_message_and_iaid() {
+fn host_gets_fixed_leases_for_any_message_and_iaid() {
     let mut fx = with_host(&host(DUID, &[OUTSIDE, "2001:db8:77::/48"]));
     for (iaid, message) in (1..).zip([Msg::solicit(), Msg::request(), Msg::renew(), Msg::rebind()])
     {
@@ -114,8 +115,9 @@ fn r10_host_gets_fixed_leases_for_any_message_and_iaid() {
     assert_eq!(reported_updates(&fx), [UpdateKind::Release]);
 }
 
+// Covers R10.
 #[test]
-fn r10_without_the_store_lifetimes_shrink_after_autonomy() {
+fn without_the_store_lifetimes_shrink_after_autonomy() {
     let mut fx = with_host(&host(DUID, &[OUTSIDE]));
     fx.engine.disconnected(fx.now);
     for (wait_ms, valid) in [
@@ -132,8 +134,9 @@ fn r10_without_the_store_lifetimes_shrink_after_autonomy() {
     }
 }
 
+// Covers R10.
 #[test]
-fn r10_reservation_blocks_overlapping_pool_leases_until_it_ends() {
+fn reservation_blocks_overlapping_pool_leases_until_it_ends() {
     let delegated = "2001:db8:8000:100::/56";
     for reserved in [delegated, "2001:db8:8000::/52", "2001:db8:8000:110::/60"] {
         let mut fx = with_host(&host(OTHER_DUID, &[INSIDE, reserved]));
@@ -154,8 +157,9 @@ fn r10_reservation_blocks_overlapping_pool_leases_until_it_ends() {
     }
 }
 
+// Covers R10.
 #[test]
-fn r10_only_the_host_keeps_a_newly_reserved_address() {
+fn only_the_host_keeps_a_newly_reserved_address() {
     for (duid, valid, leases) in [(DUID, 4000, 1), (OTHER_DUID, 0, 2)] {
         let mut fx = Fixture::new();
         fx.lease(INSIDE, DUID, 1, LeaseState::Active);
@@ -175,9 +179,11 @@ fn r10_only_the_host_keeps_a_newly_reserved_address() {
     }
 }
 
+// Covers R10.
 #[test]
-fn r10_host_gets_pool_lease_while_reservation_is_pending() {
-    let (mut fx, host) = (Fixture::new(), host(DUID, &[OUTSIDE]));
+fn host_gets_pool_lease_while_reservation_is_pending() {
+    let mut fx = Fixture::new();
+    let host = host(DUID, &[OUTSIDE]);
     reserve(&mut fx, &host, &Access::Nobody);
     let interim = fx
         .send(Msg::request().na(1, &[]))
@@ -185,6 +191,7 @@ fn r10_host_gets_pool_lease_while_reservation_is_pending() {
         .na()
         .one()
         .to_string();
+
     reserve(&mut fx, &host, &Access::Open);
     let reply = fx.send(Msg::renew().na(1, &[&interim])).unwrap();
     assert_eq!(
@@ -193,8 +200,9 @@ fn r10_host_gets_pool_lease_while_reservation_is_pending() {
     );
 }
 
+// Covers R10.
 #[test]
-fn r10_each_fixed_lease_goes_into_one_ia() {
+fn each_fixed_lease_goes_into_one_ia() {
     let mut fx = with_host(&host(DUID, &[OUTSIDE, INSIDE]));
     assert_eq!(
         fx.send(Msg::solicit().na(1, &[]))
@@ -245,8 +253,9 @@ fn a_link_layer_address_is_read_from_the_relay_or_from_the_duid() {
     assert_ne!(fx.send_relayed(&clone).unwrap().na().one(), prefix(OUTSIDE));
 }
 
+// Covers R10.
 #[test]
-fn r10_a_client_on_a_port_waits_for_the_store_and_a_second_one_is_served_from_a_pool() {
+fn a_client_on_a_port_waits_for_the_store_and_a_second_one_is_served_from_a_pool() {
     let port = v1::Host {
         interface_id: b"ge-1".to_vec(),
         ..host(&[], &[OUTSIDE])
@@ -274,8 +283,9 @@ fn r10_a_client_on_a_port_waits_for_the_store_and_a_second_one_is_served_from_a_
     );
 }
 
+// Covers SV-371.
 #[test]
-fn sv_371_host_gets_pool_address_after_decline() {
+fn host_gets_pool_address_after_decline() {
     let mut fx = with_host(&host(DUID, &[OUTSIDE]));
     fx.engine.disconnected(fx.now);
     fx.send(Msg::to_server(msg::DECLINE).na(1, &[OUTSIDE]))
@@ -291,8 +301,9 @@ fn sv_371_host_gets_pool_address_after_decline() {
     );
 }
 
+// Covers OP-05.
 #[test]
-fn op_05_a_host_has_its_name_lifetimes_and_classes() {
+fn a_host_has_its_name_lifetimes_and_classes() {
     let mut wire = network();
     wire.classes.push(v1::Class {
         name: "office".into(),
@@ -300,6 +311,7 @@ fn op_05_a_host_has_its_name_lifetimes_and_classes() {
         ..Default::default()
     });
     let mut fx = Fixture::with("fe-a", wire);
+
     let solicit = Msg::solicit()
         .oro(&[39, 41])
         .opt(opt::CLIENT_FQDN, b"\x01\x01x")
@@ -309,12 +321,12 @@ fn op_05_a_host_has_its_name_lifetimes_and_classes() {
         None,
         "a class without a test has no other members"
     );
-    let (hostname, classes) = ("lp.example".into(), vec!["office".into()]);
+
     reserve(
         &mut fx,
         &v1::Host {
-            hostname,
-            classes,
+            hostname: "lp.example".into(),
+            classes: vec!["office".into()],
             valid_lifetime_secs: 900,
             ..host(DUID, &[OUTSIDE])
         },
@@ -326,14 +338,16 @@ fn op_05_a_host_has_its_name_lifetimes_and_classes() {
         (&b"\x06\x02lp\x07example\0"[..], &b"CET"[..])
     );
     assert_eq!(offer.na().lifetimes_of(OUTSIDE), Some((900, 900)));
+
     let without_oro = Msg::solicit()
         .opt(opt::CLIENT_FQDN, b"\x01\x01x")
         .na(1, &[]);
     assert_eq!(fx.send(without_oro).unwrap().option(39), None);
 }
 
+// Covers R10.
 #[test]
-fn r10_new_session_waits_for_hosts_and_drops_removed_ones() {
+fn new_session_waits_for_hosts_and_drops_removed_ones() {
     let mut fx = with_host(&v1::Host {
         options: options(&[(41, b"CET")]),
         ..host(DUID, &[OUTSIDE])
@@ -385,8 +399,9 @@ fn answer_requests(fx: &mut Fixture, hosts: &[HostEvent]) -> Vec<Response> {
     answers
 }
 
+// Covers R10.
 #[test]
-fn r10_new_session_requests_a_clients_host_while_it_loads() {
+fn new_session_requests_a_clients_host_while_it_loads() {
     let printer: Arc<leasehold_model::host::Host> =
         Arc::new((&host(DUID, &[OUTSIDE])).try_into().unwrap());
     let reservation = Reservation {
@@ -436,8 +451,9 @@ fn r10_new_session_requests_a_clients_host_while_it_loads() {
     }
 }
 
+// Covers R10.
 #[test]
-fn r10_fixed_lease_request_is_not_deferred_to_down_range_owner() {
+fn fixed_lease_request_is_not_deferred_to_down_range_owner() {
     let partner_addr = "2001:db8:1::1810";
     let mut fx = with_host(&host(DUID, &[partner_addr]));
     fx.liveness("fe-b", false);
@@ -451,8 +467,9 @@ fn r10_fixed_lease_request_is_not_deferred_to_down_range_owner() {
     );
 }
 
+// Covers R10.
 #[test]
-fn r10_held_release_is_answered_but_keeps_fixed_lease() {
+fn held_release_is_answered_but_keeps_fixed_lease() {
     let mut fx = Fixture::with("fe-b", network());
     reserve(&mut fx, &host(DUID, &[OUTSIDE]), &Access::Open);
     assert!(
@@ -465,8 +482,9 @@ fn r10_held_release_is_answered_but_keeps_fixed_lease() {
     );
 }
 
+// Covers R10.
 #[test]
-fn r10_a_client_whose_prefix_was_resized_renews_again_at_once() {
+fn a_client_whose_prefix_was_resized_renews_again_at_once() {
     let mut fx = with_host(&host(DUID, &["fd00:1::/48"]));
     assert_eq!(
         fx.send(Msg::renew().pd(2, &["fd00:1::/56"]))
@@ -501,7 +519,9 @@ fn a_class_sets_the_lifetimes_of_a_fixed_prefix_on_a_link_without_a_prefix_pool(
         }),
         ..Default::default()
     });
-    let (mut fx, fixed) = (Fixture::with("fe-a", wire), "2001:db8:77::/48");
+
+    let mut fx = Fixture::with("fe-a", wire);
+    let fixed = "2001:db8:77::/48";
     reserve(
         &mut fx,
         &v1::Host {
@@ -510,6 +530,7 @@ fn a_class_sets_the_lifetimes_of_a_fixed_prefix_on_a_link_without_a_prefix_pool(
         },
         &Access::Open,
     );
+
     assert_eq!(
         fx.send(Msg::request().pd(1, &[]))
             .unwrap()
@@ -538,9 +559,11 @@ fn empty_inner_relay_option_does_not_hide_outer_one() {
     assert_eq!(offer.unwrap().na().one(), prefix(OUTSIDE));
 }
 
+// Covers R7.
 #[test]
-fn r7_disconnected_frontend_assigns_fixed_lease_and_omits_unknown_one() {
-    let (mut fx, unknown) = (with_host(&host(DUID, &[OUTSIDE])), "2001:db8:1::6");
+fn disconnected_frontend_assigns_fixed_lease_and_omits_unknown_one() {
+    let mut fx = with_host(&host(DUID, &[OUTSIDE]));
+    let unknown = "2001:db8:1::6";
     fx.engine.disconnected(fx.now);
     let reply = fx.send(Msg::renew().na(1, &[unknown])).unwrap();
     assert_eq!(
@@ -550,8 +573,9 @@ fn r7_disconnected_frontend_assigns_fixed_lease_and_omits_unknown_one() {
 }
 
 /// The store does not wait for such a session when the reservation ends.
+// Covers R10.
 #[test]
-fn r10_superseded_session_does_not_assign_a_new_reservation() {
+fn superseded_session_does_not_assign_a_new_reservation() {
     let mut fx = Fixture::new();
     fx.event(StoreEvent::Superseded {
         by: Epoch(EPOCH + 1),
@@ -563,8 +587,9 @@ fn r10_superseded_session_does_not_assign_a_new_reservation() {
     assert_eq!(reported_updates(&fx), []);
 }
 
+// Covers R10.
 #[test]
-fn r10_a_line_needs_no_claim_while_the_store_is_too_old_to_decide_one() {
+fn a_line_needs_no_claim_while_the_store_is_too_old_to_decide_one() {
     let mut wire = network();
     wire.links[0].identify_by = "interface_id".into();
     let mut fx = Fixture::with("fe-a", wire);

@@ -38,12 +38,11 @@ fn gets_fixed(fx: &mut Fixture, (duid, iaid, peer, mac): Client) -> Option<bool>
 }
 
 fn direct(bytes: &[u8]) -> Packet<'_> {
-    let (source, destination) = (ip("fe80::1"), ip("ff02::1:2"));
     Packet {
         bytes,
-        source,
+        source: ip("fe80::1"),
         source_port: 546,
-        destination,
+        destination: ip("ff02::1:2"),
         interface_index: 1,
         link_layer: None,
     }
@@ -58,14 +57,18 @@ fn by_mac(others: &[&[u8]]) -> v1::Host {
     }
 }
 
+// Covers R10.
 #[test]
-fn r10_a_fixed_lease_follows_reboots_but_stays_on_its_interface() {
-    let (duid, mac, macs) = (host(DUID, &[FIXED]), by_mac(&[]), by_mac(&[WIRELESS]));
-    let (opaque, firmware) = ((DUID, 1, "fe80::1", None), (DUID, 1, WIRED_EUI, None));
-    let (wired, wireless) = (
-        (WIRED_DUID, 1, WIRED_EUI, None),
-        (WIRED_DUID, 2, "fe80::ff:fe00:b", None),
-    );
+fn a_fixed_lease_follows_reboots_but_stays_on_its_interface() {
+    let duid = host(DUID, &[FIXED]);
+    let mac = by_mac(&[]);
+    let macs = by_mac(&[WIRELESS]);
+
+    let opaque = (DUID, 1, "fe80::1", None);
+    let firmware = (DUID, 1, WIRED_EUI, None);
+    let wired = (WIRED_DUID, 1, WIRED_EUI, None);
+    let wireless = (WIRED_DUID, 2, "fe80::ff:fe00:b", None);
+
     let cases: [(&v1::Host, Client, Client, bool); 14] = [
         (&duid, firmware, (DUID, 1, "fe80::2", Some(WIRELESS)), true),
         (&macs, firmware, (DUID, 1, "fe80::2", Some(WIRELESS)), false),
@@ -97,6 +100,7 @@ fn r10_a_fixed_lease_follows_reboots_but_stays_on_its_interface() {
         ),
         (&macs, (DUID, 2, "fe80::2", Some(WIRELESS)), firmware, false),
     ];
+
     for (host, first, second, is_same) in cases {
         let mut fx = Fixture::new();
         reserve(&mut fx, host, &Access::Open);
@@ -110,11 +114,14 @@ fn r10_a_fixed_lease_follows_reboots_but_stays_on_its_interface() {
     }
 }
 
+// Covers R10.
 #[test]
-fn r10_the_store_decides_whether_the_other_interfaces_lease_has_ended() {
+fn the_store_decides_whether_the_other_interfaces_lease_has_ended() {
     for has_ended in [false, true] {
-        let (mut fx, host) = (Fixture::new(), host(DUID, &[FIXED]));
+        let mut fx = Fixture::new();
+        let host = host(DUID, &[FIXED]);
         reserve(&mut fx, &host, &Access::Open);
+
         let lease = fx.lease_record(
             prefix(FIXED),
             PoolId(0),
@@ -141,6 +148,7 @@ fn r10_the_store_decides_whether_the_other_interfaces_lease_has_ended() {
         };
         fx.event(StoreEvent::Host(HostEvent::Reservation(leased.into())));
         assert_eq!(gets_fixed(&mut fx, (DUID, 2, "fe80::2", None)), None);
+
         if has_ended {
             reserve(&mut fx, &host, &Access::Open);
         }
@@ -148,8 +156,9 @@ fn r10_the_store_decides_whether_the_other_interfaces_lease_has_ended() {
     }
 }
 
+// Covers R10.
 #[test]
-fn r10_a_disconnected_frontend_starts_only_with_the_first_hardware_address() {
+fn a_disconnected_frontend_starts_only_with_the_first_hardware_address() {
     let mut fx = Fixture::new();
     reserve(&mut fx, &by_mac(&[WIRELESS]), &Access::Open);
     fx.engine.disconnected(fx.now);
@@ -163,9 +172,12 @@ fn r10_a_disconnected_frontend_starts_only_with_the_first_hardware_address() {
     );
 }
 
+// Covers R10.
 #[test]
-fn r10_a_pool_lease_that_becomes_reserved_stays_on_its_interface() {
-    let (mut fx, reserved, other) = (Fixture::new(), "2001:db8:1::1005", "2001:db8:1::1006");
+fn a_pool_lease_that_becomes_reserved_stays_on_its_interface() {
+    let mut fx = Fixture::new();
+    let reserved = "2001:db8:1::1005";
+    let other = "2001:db8:1::1006";
     fx.lease(reserved, DUID, 1, LeaseState::Active);
     fx.lease(other, DUID, 2, LeaseState::Active);
     reserve(
@@ -173,13 +185,15 @@ fn r10_a_pool_lease_that_becomes_reserved_stays_on_its_interface() {
         &host(DUID, &[reserved]),
         &Access::Only(Duid::new(DUID).unwrap()),
     );
+
     assert!(fx.send(Msg::renew().na(2, &[other])).is_none());
     assert_eq!(fx.commit()[0].na().one(), prefix(other));
 }
 
 #[test]
 fn each_ia_gets_the_host_with_its_iaid_or_else_the_one_without() {
-    let (mut fx, addresses) = (Fixture::new(), [FIXED, "2001:db8:1::6", "2001:db8:1::7"]);
+    let mut fx = Fixture::new();
+    let addresses = [FIXED, "2001:db8:1::6", "2001:db8:1::7"];
     for (iaid, address) in [Some(0), Some(2), None].into_iter().zip(addresses) {
         let offer = fx.send(Msg::solicit().na(3, &[])).unwrap();
         assert!(!addresses.map(prefix).contains(&offer.na().one()));
@@ -192,6 +206,7 @@ fn each_ia_gets_the_host_with_its_iaid_or_else_the_one_without() {
             &Access::Open,
         );
     }
+
     let reply = fx
         .send(Msg::request().na(0, &[]).na(2, &[]).na(3, &[]))
         .unwrap();
@@ -201,10 +216,12 @@ fn each_ia_gets_the_host_with_its_iaid_or_else_the_one_without() {
     );
 }
 
+// Covers R10.
 #[test]
-fn r10_a_direct_clients_interface_is_its_mac_address() {
+fn a_direct_clients_interface_is_its_mac_address() {
     for (mac, is_same) in [(WIRED, true), (WIRELESS, false)] {
-        let (mut fx, request) = (Fixture::new(), Msg::request().na(1, &[]));
+        let mut fx = Fixture::new();
+        let request = Msg::request().na(1, &[]);
         reserve(&mut fx, &host(DUID, &[FIXED]), &Access::Open);
         let packet = Packet {
             link_layer: mac[2..].try_into().ok(),
@@ -212,6 +229,7 @@ fn r10_a_direct_clients_interface_is_its_mac_address() {
         };
         fx.engine.begin_batch(fx.now);
         fx.engine.handle(fx.now, &packet, &mut Sink::default());
+
         fx.engine.disconnected(fx.now);
         assert_eq!(
             gets_fixed(&mut fx, (DUID, 2, WIRED_EUI, None)),
@@ -222,13 +240,11 @@ fn r10_a_direct_clients_interface_is_its_mac_address() {
 
 #[test]
 fn a_direct_clients_pool_lease_records_its_mac_address() {
-    let (mut fx, request) = (
-        Fixture::new(),
-        Msg::bare(msg::REQUEST)
-            .client(DUID)
-            .server(SERVER_DUID)
-            .na(1, &[]),
-    );
+    let mut fx = Fixture::new();
+    let request = Msg::bare(msg::REQUEST)
+        .client(DUID)
+        .server(SERVER_DUID)
+        .na(1, &[]);
     let packet = Packet {
         link_layer: Some([2, 0, 0, 0, 0, 0xb]),
         ..direct(request.as_ref())
@@ -236,6 +252,7 @@ fn a_direct_clients_pool_lease_records_its_mac_address() {
     assert!(fx.engine.needs_link_layer(&packet));
     fx.engine.begin_batch(fx.now);
     fx.engine.handle(fx.now, &packet, &mut Sink::default());
+
     // A later message without the address must not clear it.
     let lease = fx.send(request).unwrap().na().one();
     assert_eq!(
@@ -273,9 +290,11 @@ fn a_failed_mac_lookup_does_not_withdraw_a_fixed_lease() {
 
 #[test]
 fn only_valid_messages_on_served_links_need_a_mac_lookup() {
-    let (mut fx, valid) = (Fixture::new(), Msg::solicit().na(1, &[]));
+    let mut fx = Fixture::new();
+    let valid = Msg::solicit().na(1, &[]);
     reserve(&mut fx, &by_mac(&[]), &Access::Open);
     assert!(fx.engine.needs_link_layer(&direct(valid.as_ref())));
+
     let unserved = Packet {
         interface_index: 99,
         ..direct(valid.as_ref())
@@ -285,12 +304,15 @@ fn only_valid_messages_on_served_links_need_a_mac_lookup() {
     }
 }
 
+// Covers R10.
 #[test]
-fn r10_a_renewal_reveals_a_second_interface_whose_mac_address_is_unknown() {
-    let (mut fx, other) = (Fixture::new(), "2001:db8:1::1006");
+fn a_renewal_reveals_a_second_interface_whose_mac_address_is_unknown() {
+    let mut fx = Fixture::new();
+    let other = "2001:db8:1::1006";
     fx.lease(other, DUID, 2, LeaseState::Active);
     reserve(&mut fx, &host(DUID, &[FIXED]), &Access::Open);
     assert_eq!(gets_fixed(&mut fx, (DUID, 1, WIRED_EUI, None)), Some(true));
+
     fx.engine.disconnected(fx.now);
     assert_eq!(
         fx.send(Msg::renew().na(2, &[other])).unwrap().na().one(),
@@ -298,11 +320,14 @@ fn r10_a_renewal_reveals_a_second_interface_whose_mac_address_is_unknown() {
     );
 }
 
+// Covers R10.
 #[test]
-fn r10_a_suffix_in_a_new_prefix_goes_to_the_interface_that_has_the_suffix() {
-    let (mut fx, added) = (Fixture::new(), "2001:db8:11::5");
+fn a_suffix_in_a_new_prefix_goes_to_the_interface_that_has_the_suffix() {
+    let mut fx = Fixture::new();
+    let added = "2001:db8:11::5";
     reserve(&mut fx, &host(DUID, &[FIXED]), &Access::Open);
     assert_eq!(gets_fixed(&mut fx, (DUID, 1, WIRED_EUI, None)), Some(true));
+
     let other = "2001:db8:1::1006";
     fx.lease(other, DUID, 2, LeaseState::Active);
     reserve(&mut fx, &host(DUID, &[FIXED, added]), &Access::Open);
@@ -313,8 +338,9 @@ fn r10_a_suffix_in_a_new_prefix_goes_to_the_interface_that_has_the_suffix() {
     );
 }
 
+// Covers R10.
 #[test]
-fn r10_one_load_balancing_partner_answers_all_interfaces_of_a_host() {
+fn one_load_balancing_partner_answers_all_interfaces_of_a_host() {
     let mut wire = network();
     wire.relationships[0].buckets = v1::BucketMode::LoadBalancing.into();
     let mut answered = ["fe-a", "fe-b"].map(|name| {

@@ -18,8 +18,9 @@ fn with_router(wire: v1::Network, fixed: &str, access: &Access) -> Fixture {
     fx
 }
 
+// Covers SV-344.
 #[test]
-fn sv_344_host_rebind_does_not_withdraw_foreign_lease() {
+fn host_rebind_does_not_withdraw_foreign_lease() {
     let mut fx = with_router(network(), FIXED, &Access::Open);
     let reply = fx.send(Msg::rebind().pd(1, &[FOREIGN])).expect("a Reply");
     assert_eq!(
@@ -34,12 +35,15 @@ fn sv_344_host_rebind_does_not_withdraw_foreign_lease() {
     );
 }
 
+// Covers SV-343.
 #[test]
-fn sv_343_host_rebind_for_another_server_is_ignored() {
+fn host_rebind_for_another_server_is_ignored() {
     let mut wire = network();
-    (wire.links[0].other_servers, wire.links[0].rapid_commit) = (true, false);
+    wire.links[0].other_servers = true;
+    wire.links[0].rapid_commit = false;
     let outside = "2001:db8:78::/56";
     let mut fx = with_router(wire, outside, &Access::Open);
+
     assert!(fx.send_and_wait(Msg::rebind().pd(1, &[FOREIGN])).is_none());
     assert!(
         fx.send_and_wait(Msg::rebind().na(1, &["2001:db8:1::5"]).pd(1, &[]))
@@ -54,8 +58,9 @@ fn sv_343_host_rebind_for_another_server_is_ignored() {
     );
 }
 
+// Covers OP-05.
 #[test]
-fn op_05_fixed_lease_gets_pool_options_from_any_relationship() {
+fn fixed_lease_gets_pool_options_from_any_relationship() {
     let mut own = network();
     own.pools[1].options = options(&[(64, b"\x04aftr\x07example\0")]);
     let mut others = own.clone();

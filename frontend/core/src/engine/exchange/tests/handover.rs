@@ -41,7 +41,9 @@ fn restore(fx: &mut Fixture, cluster: u64) {
     fx.engine.connected(fx.now);
     fx.drain();
     fx.to_store.clear();
-    let (epoch, network) = (Epoch(EPOCH + cluster - 1), Some(validated(network())));
+
+    let epoch = Epoch(EPOCH + cluster - 1);
+    let network = Some(validated(network()));
     fx.apply(FromStore::Welcome(Welcome {
         cluster: ClusterId(cluster),
         epoch,
@@ -88,11 +90,13 @@ fn round(fx: &mut Fixture, parts: &mut Vec<Handover>) -> Vec<Response> {
             );
         }
         parts.extend(batch.handover.as_deref().cloned());
-        let (sequence, stamp, unseen) = (batch.sequence, fx.cluster_now(), Default::default());
+
+        let sequence = batch.sequence;
+        let stamp = fx.cluster_now();
         answers.extend(fx.event(StoreEvent::Batch(BatchOutcome {
             decides_lines: true,
             sequence,
-            unseen,
+            unseen: Default::default(),
             stamp,
             extended: true,
             refused: vec![],
@@ -111,7 +115,8 @@ fn finish(fx: &mut Fixture, parts: &mut Vec<Handover>) {
 
 #[test]
 fn waiting_client_is_answered_once_its_lease_has_gone_ahead() {
-    let (mut fx, mut parts) = (handing_over(), Vec::new());
+    let mut fx = handing_over();
+    let mut parts = Vec::new();
     assert!(fx.send(renew(LEASES, LEASES)).is_none());
     let answers: Vec<_> = (0..3).flat_map(|_| round(&mut fx, &mut parts)).collect();
     let [reply] = &answers[..] else {
@@ -140,7 +145,8 @@ fn waiting_client_is_answered_once_its_lease_has_gone_ahead() {
 /// The handed-over lease would replace the restored record, and the store would then shorten the promise.
 #[test]
 fn restored_lease_is_not_renewed_before_it_is_handed_over() {
-    let (mut fx, mut parts) = (handing_over(), Vec::new());
+    let mut fx = handing_over();
+    let mut parts = Vec::new();
     fx.lease(&address(LEASES), &duid(LEASES), 1, LeaseState::Active);
     round(&mut fx, &mut parts);
     round(&mut fx, &mut parts);
@@ -149,7 +155,8 @@ fn restored_lease_is_not_renewed_before_it_is_handed_over() {
 
 #[test]
 fn former_client_cannot_renew_a_restored_lease_before_its_successor_is_handed_over() {
-    let (mut fx, mut parts) = (handing_over(), Vec::new());
+    let mut fx = handing_over();
+    let mut parts = Vec::new();
     fx.lease(&address(LEASES), &duid(200), 1, LeaseState::Active);
     round(&mut fx, &mut parts);
     round(&mut fx, &mut parts);
@@ -159,9 +166,11 @@ fn former_client_cannot_renew_a_restored_lease_before_its_successor_is_handed_ov
 
 #[test]
 fn new_client_is_not_refused_during_a_handover() {
-    let (mut fx, mut parts) = (handing_over(), Vec::new());
+    let mut fx = handing_over();
+    let mut parts = Vec::new();
     round(&mut fx, &mut parts);
     round(&mut fx, &mut parts);
+
     let solicit = Msg::bare(msg::SOLICIT).client(&duid(200)).na(1, &[]);
     assert!(fx.send(&solicit).is_none());
     assert!(round(&mut fx, &mut parts).is_empty() && round(&mut fx, &mut parts).is_empty());
@@ -169,6 +178,7 @@ fn new_client_is_not_refused_during_a_handover() {
         fx.wait(1500).is_empty(),
         "the store has granted nothing yet"
     );
+
     let record = RangeRecord {
         range: RangeId {
             pool: ADDRESSES,
@@ -188,12 +198,14 @@ fn new_client_is_not_refused_during_a_handover() {
 #[test]
 fn snapshot_is_no_proof_for_a_second_cluster_once_a_client_was_answered() {
     for (answers, is_whole) in [(false, true), (true, false)] {
-        let (mut fx, mut parts) = (handing_over(), Vec::new());
+        let mut fx = handing_over();
+        let mut parts = Vec::new();
         round(&mut fx, &mut parts);
         round(&mut fx, &mut parts);
         if answers {
             assert!(fx.send(renew(1, 1)).is_some());
         }
+
         restore(&mut fx, 3);
         parts.clear();
         finish(&mut fx, &mut parts);

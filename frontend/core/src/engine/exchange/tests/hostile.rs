@@ -114,8 +114,9 @@ fn boundaries(message: &[u8]) -> Vec<usize> {
     all
 }
 
+// Covers SV-111.
 #[test]
-fn sv_111_message_truncated_at_every_byte() {
+fn message_truncated_in_a_critical_option_gets_no_answer() {
     for kind in KINDS {
         let mut fx = unlimited_fixture();
         let whole = maximal_message(kind);
@@ -152,8 +153,9 @@ fn sv_111_message_truncated_at_every_byte() {
     }
 }
 
+// Covers SV-111.
 #[test]
-fn sv_111_relayed_message_truncated_at_every_byte() {
+fn truncated_relayed_message_gets_no_answer() {
     let mut fx = unlimited_fixture();
     let inner = relayed(
         "2001:db8:1::1",
@@ -191,10 +193,9 @@ fn length_fields(bytes: &[u8], from: usize, to: usize, found: &mut Vec<usize>) {
     let mut at = from;
     while at + 4 <= to {
         let code = u16::from_be_bytes([bytes[at], bytes[at + 1]]);
-        let (data, end) = (
-            at + 4,
-            at + 4 + usize::from(u16::from_be_bytes([bytes[at + 2], bytes[at + 3]])),
-        );
+        let data = at + 4;
+        let end = data + usize::from(u16::from_be_bytes([bytes[at + 2], bytes[at + 3]]));
+
         found.push(at + 2);
         match code {
             opt::IA_NA | opt::IA_PD => length_fields(bytes, data + 12, end, found),
@@ -217,8 +218,9 @@ fn length_fields(bytes: &[u8], from: usize, to: usize, found: &mut Vec<usize>) {
     }
 }
 
+// Covers SV-111.
 #[test]
-fn sv_111_every_length_field_shortened_lengthened_and_overflowing_into_its_siblings() {
+fn message_with_any_wrong_length_field_is_dropped_or_gets_a_valid_answer() {
     for kind in KINDS {
         let mut fx = unlimited_fixture();
         let direct = maximal_message(kind).as_ref().to_vec();
@@ -249,8 +251,9 @@ fn sv_111_every_length_field_shortened_lengthened_and_overflowing_into_its_sibli
     }
 }
 
+// Covers SV-106.
 #[test]
-fn sv_106_boundary_duid_lengths() {
+fn only_duids_of_3_to_130_bytes_are_accepted() {
     let mut fx = unlimited_fixture();
     for len in [
         0usize, 1, 2, 3, 4, 127, 128, 129, 130, 131, 132, 255, 256, 1024, 65_000,
@@ -319,8 +322,9 @@ fn sv_106_boundary_duid_lengths() {
     );
 }
 
+// Covers SV-111.
 #[test]
-fn sv_111_everything_of_length_zero() {
+fn empty_messages_and_options_are_dropped_or_get_a_valid_answer() {
     for kind in KINDS {
         let mut fx = unlimited_fixture();
         assert!(send_checked(&mut fx, &[kind]).is_none());

@@ -14,8 +14,9 @@ fn nested(levels: usize, inner: &Msg) -> Vec<u8> {
     })
 }
 
+// Covers SV-171, SV-175.
 #[test]
-fn sv_171_sv_175_nesting_of_0_to_40_levels() {
+fn relay_levels_are_mirrored_up_to_the_limit_and_dropped_beyond_it() {
     for kind in KINDS {
         let mut fx = unlimited_fixture();
         let message = match kind {
@@ -43,8 +44,9 @@ fn sv_171_sv_175_nesting_of_0_to_40_levels() {
     }
 }
 
+// Covers SEC-06.
 #[test]
-fn sec_06_maximum_nesting_is_dropped() {
+fn maximum_nesting_is_dropped() {
     let mut fx = unlimited_fixture();
     let deepest = nested(1700, &Msg::solicit().na(1, &[]));
     assert!(deepest.len() > 64_000);
@@ -52,8 +54,9 @@ fn sec_06_maximum_nesting_is_dropped() {
     assert_eq!(fx.discarded(Discard::RelayTooDeep), 1);
 }
 
+// Covers SV-111.
 #[test]
-fn sv_111_a_relay_header_cut_at_every_byte_at_every_level() {
+fn truncated_relay_header_is_dropped_at_every_level() {
     let mut fx = unlimited_fixture();
     let message = Msg::solicit().na(1, &[]);
     for outer in 0..=4 {
@@ -76,8 +79,9 @@ fn sv_111_a_relay_header_cut_at_every_byte_at_every_level() {
     }
 }
 
+// Covers SV-152, SV-155.
 #[test]
-fn sv_152_sv_155_no_link_address_at_any_level() {
+fn without_a_link_address_at_any_level_the_interface_selects_the_link() {
     for levels in 1..=RELAY_LEVELS_MAX {
         let mut fx = unlimited_fixture();
         let bytes = (0..levels).fold(Msg::solicit().na(1, &[]).as_ref().to_vec(), |inner, _| {
@@ -96,8 +100,9 @@ fn sv_152_sv_155_no_link_address_at_any_level() {
     }
 }
 
+// Covers SV-177.
 #[test]
-fn sv_177_invalid_message_types_are_dropped_when_relayed() {
+fn invalid_message_types_are_dropped_when_relayed() {
     let mut fx = unlimited_fixture();
     for kind in (0..=u8::MAX).filter(|kind| !KINDS.contains(kind) && *kind != msg::RELAY_FORWARD) {
         let message = Msg::of(kind).na(1, &[]);
@@ -112,8 +117,9 @@ fn sv_177_invalid_message_types_are_dropped_when_relayed() {
     }
 }
 
+// Covers SV-174.
 #[test]
-fn sv_174_an_echo_request_for_everything_is_bounded_by_the_answer() {
+fn an_echo_request_for_everything_is_bounded_by_the_answer() {
     let mut fx = unlimited_fixture();
     let codes: Vec<u8> = (0..256u16).flat_map(u16::to_be_bytes).collect();
     let long = vec![7; 1300];
@@ -150,8 +156,9 @@ fn chain_lengths(fx: &Fixture) -> Vec<usize> {
         .collect()
 }
 
+// Covers LQ-07, SEC-06.
 #[test]
-fn lq_07_sec_06_stored_relay_chain_is_bounded() {
+fn stored_relay_chain_is_bounded() {
     // Nine levels with every option that relays use.
     let mut fx = unlimited_fixture();
     fx.to_store.clear();
@@ -186,8 +193,9 @@ fn lq_07_sec_06_stored_relay_chain_is_bounded() {
     assert_eq!(chain_lengths(&fx), [0], "the chain is not stored");
 }
 
+// Covers SV-171.
 #[test]
-fn sv_171_answer_echoes_maximum_field_values() {
+fn answer_echoes_maximum_field_values() {
     let mut fx = unlimited_fixture();
     let mut bytes = relayed(
         "2001:db8:1::1",
@@ -203,8 +211,9 @@ fn sv_171_answer_echoes_maximum_field_values() {
     );
 }
 
+// Covers SV-113.
 #[test]
-fn sv_113_no_answer_is_longer_than_a_client_can_receive() {
+fn no_answer_is_longer_than_a_client_can_receive() {
     // Interface-Ids so long that the answer fits, just fits, and does not.
     for length in (1200..1450).step_by(7) {
         let mut fx = unlimited_fixture();

@@ -45,8 +45,9 @@ fn deny(fx: &mut Fixture, inquiries: &[Inquiry]) -> Vec<Response> {
         .collect()
 }
 
+// Covers R7, SV-334.
 #[test]
-fn r7_sv_334_denied_lease_is_replaced() {
+fn denied_lease_is_replaced() {
     for claimed in [PARTNER_ADDR, UNOWNED_ADDR] {
         let mut fx = Fixture::new();
         fx.commit();
@@ -83,8 +84,9 @@ fn r7_sv_334_denied_lease_is_replaced() {
     }
 }
 
+// Covers R5.
 #[test]
-fn r5_lease_assigned_by_range_owner_is_extended_once_recorded() {
+fn lease_assigned_by_range_owner_is_extended_once_recorded() {
     for client in [DUID, OTHER_DUID] {
         let mut fx = Fixture::new();
         fx.commit();
@@ -110,8 +112,9 @@ fn r5_lease_assigned_by_range_owner_is_extended_once_recorded() {
     }
 }
 
+// Covers SV-344.
 #[test]
-fn sv_344_unanswered_inquiry_drops_message() {
+fn unanswered_inquiry_drops_message() {
     let mut fx = Fixture::new();
     fx.commit();
     assert!(fx.send(Msg::renew().na(1, &[PARTNER_ADDR])).is_none());
@@ -127,8 +130,9 @@ fn sv_344_unanswered_inquiry_drops_message() {
     assert_eq!(fx.discarded(Discard::UnrecordedLease), 2);
 }
 
+// Covers R7.
 #[test]
-fn r7_inquiry_falls_back_to_adoption_when_owner_goes_down() {
+fn inquiry_falls_back_to_adoption_when_owner_goes_down() {
     let mut fx = Fixture::new();
     fx.commit();
     assert!(fx.send(Msg::renew().na(1, &[PARTNER_ADDR])).is_none());
@@ -148,8 +152,9 @@ fn r7_inquiry_falls_back_to_adoption_when_owner_goes_down() {
     );
 }
 
+// Covers SV-331.
 #[test]
-fn sv_331_all_ias_of_a_message_are_answered_at_once() {
+fn all_ias_of_a_message_are_answered_at_once() {
     let mut fx = Fixture::new();
     let leased = fx
         .send(Msg::request().na(1, &[]))
@@ -201,8 +206,9 @@ fn inquiry(claimed: &str, client: &[u8], may_assign: bool) -> Inquiry {
 }
 
 /// After a migration, a client presents its address from the previous server. The range is still unowned.
+// Covers SV-344.
 #[test]
-fn sv_344_unavailable_pool_address_is_withdrawn_and_replaced() {
+fn unavailable_pool_address_is_withdrawn_and_replaced() {
     for (message, has_lease) in [
         (Msg::rebind(), false),
         (Msg::rebind(), true),
@@ -257,8 +263,9 @@ fn inquire(fx: &mut Fixture, inquiry: &Inquiry) -> (bool, usize) {
     (denies, updates.sum())
 }
 
+// Covers R1.
 #[test]
-fn r1_range_owner_assigns_free_addresses_and_denies_others() {
+fn range_owner_assigns_free_addresses_and_denies_others() {
     let mut fx = Fixture::new();
     assert_eq!(
         inquire(&mut fx, &inquiry(OWN_ADDR, DUID, true)),
@@ -295,15 +302,17 @@ fn r1_range_owner_assigns_free_addresses_and_denies_others() {
     );
 }
 
+// Covers R11.
 #[test]
-fn r11_owner_counts_unknown_leases_that_it_assigns_for_its_partner() {
+fn owner_counts_unknown_leases_that_it_assigns_for_its_partner() {
     let mut fx = Fixture::new();
     assert_eq!(inquire(&mut fx, &inquiry(OWN_ADDR, DUID, true)), (false, 1));
     assert_eq!(fx.engine.status(fx.now).leases.unknown_renewals, 1);
 }
 
+// Covers R4, R7.
 #[test]
-fn r4_r7_past_its_autonomy_a_frontend_decides_nothing_about_unrecorded_leases() {
+fn past_its_autonomy_a_frontend_decides_nothing_about_unrecorded_leases() {
     for claimed in [OWN_ADDR, PARTNER_ADDR, UNOWNED_ADDR] {
         let mut fx = Fixture::new();
         fx.commit();
@@ -319,8 +328,9 @@ fn r4_r7_past_its_autonomy_a_frontend_decides_nothing_about_unrecorded_leases() 
     }
 }
 
+// Covers R7.
 #[test]
-fn r7_the_store_is_asked_to_return_a_free_lease_in_an_unowned_range() {
+fn the_store_is_asked_to_return_a_free_lease_in_an_unowned_range() {
     let mut fx = Fixture::new();
     fx.commit();
     fx.lease(UNOWNED_ADDR, DUID, 1, LeaseState::Free);

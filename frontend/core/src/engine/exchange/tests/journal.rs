@@ -87,8 +87,9 @@ fn report_lease(fx: &mut Fixture, client: u8) -> Option<Arc<SessionBatch>> {
     })
 }
 
+// Covers R12.
 #[test]
-fn r12_journal_has_queued_fixed_leases_and_registrations() {
+fn journal_has_queued_fixed_leases_and_registrations() {
     let mut fx = with_journal();
     let mut file = Vec::new();
     let printer = host(DUID, &["2001:db8:1::5", "2001:db8:1::6"]);
@@ -113,8 +114,9 @@ fn r12_journal_has_queued_fixed_leases_and_registrations() {
     assert_eq!(batch.registrations.len(), 4);
 }
 
+// Covers R12.
 #[test]
-fn r12_journal_has_every_batch_in_flight_and_recognises_the_one_before() {
+fn journal_has_every_batch_in_flight_and_recognises_the_one_before() {
     let mut fx = with_journal();
     let mut file = Vec::new();
     let applied = report_lease(&mut fx, 0).unwrap();
@@ -135,8 +137,9 @@ fn r12_journal_has_every_batch_in_flight_and_recognises_the_one_before() {
     }
 }
 
+// Covers R12.
 #[test]
-fn r12_failed_erasure_is_retried_after_a_second_and_a_failed_write_after_a_minute() {
+fn failed_erasure_is_retried_after_a_second_and_a_failed_write_after_a_minute() {
     for (is_erased, pause_ms) in [(false, 1000), (true, 60_000)] {
         let mut fx = with_journal();
         write(&mut fx, &mut Vec::new());
@@ -151,8 +154,9 @@ fn r12_failed_erasure_is_retried_after_a_second_and_a_failed_write_after_a_minut
     }
 }
 
+// Covers R12.
 #[test]
-fn r12_working_set_is_not_written_again_until_it_is_synced() {
+fn working_set_is_not_written_again_until_it_is_synced() {
     let mut fx = Fixture::new();
     let files = JournalFiles {
         working_set: Some(&[]),

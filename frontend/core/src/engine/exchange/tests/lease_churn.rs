@@ -59,16 +59,19 @@ fn boot(fx: &mut Fixture, duid: &[u8], ias: impl Fn(Msg) -> Msg) -> Response {
     assigned
 }
 
+// Covers SEC-02.
 #[test]
-fn sec_02_client_with_new_iaid_at_each_boot_is_served() {
+fn client_with_new_iaid_at_each_boot_is_served() {
     let mut fx = Fixture::new();
-    let (mut addresses, mut prefixes) = (Vec::new(), BTreeSet::new());
+    let mut addresses = Vec::new();
+    let mut prefixes = BTreeSet::new();
     for boot_number in 0..12 {
         let iaid = boot_number * 7919;
         let reply = boot(&mut fx, DUID, |message| message.na(iaid, &[]).pd(iaid, &[]));
         addresses.push(reply.na().one().to_string());
         prefixes.insert(reply.pd().one());
     }
+
     // Cloned machines may be using the older leases. Each of them can renew its own.
     assert_eq!(
         (
@@ -84,8 +87,9 @@ fn sec_02_client_with_new_iaid_at_each_boot_is_served() {
     }
 }
 
+// Covers SEC-02.
 #[test]
-fn sec_02_unrenewed_leases_are_limited_to_a_share_of_the_pool() {
+fn unrenewed_leases_are_limited_to_a_share_of_the_pool() {
     let mut fx = fixture_256(v1::Limits::default(), v1::Allocator::Hashed);
     for iaid in 0..32 {
         boot(&mut fx, DUID, |message| message.na(iaid, &[]))
@@ -112,8 +116,9 @@ fn sec_02_unrenewed_leases_are_limited_to_a_share_of_the_pool() {
         .one();
 }
 
+// Covers SEC-02.
 #[test]
-fn sec_02_renewed_leases_count_towards_limit() {
+fn renewed_leases_count_towards_limit() {
     let mut fx = Fixture::new();
     for iaid in 0..8 {
         let leased = boot(&mut fx, DUID, |message| message.na(iaid, &[]))
@@ -209,8 +214,9 @@ fn grant_requested(fx: &mut Fixture, next: &mut u64) {
     }
 }
 
+// Covers SV-371.
 #[test]
-fn sv_371_first_client_binds_when_start_of_pool_is_in_use() {
+fn first_client_binds_when_start_of_pool_is_in_use() {
     let is_taken = |address| slot(address) < 80;
     for allocator in [v1::Allocator::Hashed, v1::Allocator::InOrder] {
         let mut fx = fixture_with(v1::Limits::default(), allocator, 0);
@@ -240,8 +246,9 @@ fn slot(address: Prefix) -> u128 {
     address.bits() - ip("2001:db8:1::1000").to_bits()
 }
 
+// Covers SV-371.
 #[test]
-fn sv_371_clients_bind_despite_many_static_addresses() {
+fn clients_bind_despite_many_static_addresses() {
     let contiguous: &dyn Fn(Prefix) -> bool = &|address| slot(address) < 80;
     let scattered: &dyn Fn(Prefix) -> bool =
         &|address| slot(address) < 240 && slot(address).is_multiple_of(3);
@@ -258,8 +265,9 @@ fn sv_371_clients_bind_despite_many_static_addresses() {
     }
 }
 
+// Covers SV-371.
 #[test]
-fn sv_371_client_over_decline_limit_gets_different_addresses() {
+fn client_over_decline_limit_gets_different_addresses() {
     let limits = v1::Limits {
         declines_per_client: Some(1),
         ..v1::Limits::default()
@@ -289,8 +297,9 @@ fn sv_371_client_over_decline_limit_gets_different_addresses() {
     panic!("100 tries, and no address: {}", refused.len());
 }
 
+// Covers SEC-02.
 #[test]
-fn sec_02_declined_addresses_do_not_count_against_other_bounds() {
+fn declined_addresses_do_not_count_against_other_bounds() {
     let limits = v1::Limits {
         leases_per_client: Some(1),
         ..v1::Limits::default()
@@ -307,8 +316,9 @@ fn sec_02_declined_addresses_do_not_count_against_other_bounds() {
     }
 }
 
+// Covers SEC-02.
 #[test]
-fn sec_02_link_limit_refuses_new_clients_but_allows_renewals() {
+fn link_limit_refuses_new_clients_but_allows_renewals() {
     let limits = v1::Limits {
         leases_per_link: Some(40),
         ..v1::Limits::default()
@@ -355,8 +365,9 @@ fn sec_02_link_limit_refuses_new_clients_but_allows_renewals() {
         .one();
 }
 
+// Covers SEC-02.
 #[test]
-fn sec_02_request_release_churn_uses_bounded_memory() {
+fn request_release_churn_uses_bounded_memory() {
     let limits = v1::Limits {
         leases_per_link: Some(20),
         ..v1::Limits::default()

@@ -51,8 +51,9 @@ fn tas(answer: &Response) -> Vec<(u32, u16)> {
     all.collect()
 }
 
+// Covers SV-134.
 #[test]
-fn sv_134_direct_unicast_is_dropped_without_legacy() {
+fn direct_unicast_is_dropped_without_legacy() {
     let mut fx = Fixture::new();
     let leased = fx
         .send(Msg::request().na(1, &[]))
@@ -75,8 +76,9 @@ fn sv_134_direct_unicast_is_dropped_without_legacy() {
     assert_eq!(fx.discarded(Discard::UnicastDestination), 8);
 }
 
+// Covers SV-135.
 #[test]
-fn sv_135_unicast_gets_only_use_multicast_and_changes_nothing() {
+fn unicast_gets_only_use_multicast_and_changes_nothing() {
     let mut wire = legacy();
     // The Reply omits even forced options.
     wire.options = options(&[(23, &ip("2001:db8::53").octets())]);
@@ -115,8 +117,9 @@ fn sv_135_unicast_gets_only_use_multicast_and_changes_nothing() {
     assert_eq!(still.na().one().ip().to_string(), leased);
 }
 
+// Covers SV-135.
 #[test]
-fn sv_135_unicast_of_other_types_or_for_other_servers_is_dropped() {
+fn unicast_of_other_types_or_for_other_servers_is_dropped() {
     let mut fx = Fixture::with("fe-a", legacy());
     for kind in [
         msg::SOLICIT,
@@ -142,8 +145,9 @@ fn sv_135_unicast_of_other_types_or_for_other_servers_is_dropped() {
     assert_eq!(fx.discarded(Discard::NoClientId), 1);
 }
 
+// Covers SV-135.
 #[test]
-fn sv_135_no_temporary_address_is_assigned() {
+fn no_temporary_address_is_assigned() {
     let mut fx = Fixture::with("fe-a", legacy());
     let none = status::NO_ADDRS_AVAIL;
     let offer = fx
@@ -176,8 +180,9 @@ fn sv_135_no_temporary_address_is_assigned() {
     }
 }
 
+// Covers SV-135.
 #[test]
-fn sv_135_there_is_no_binding_of_temporary_addresses() {
+fn there_is_no_binding_of_temporary_addresses() {
     let mut fx = Fixture::with("fe-a", legacy());
     for kind in [msg::RELEASE, msg::DECLINE] {
         let reply = fx
@@ -190,8 +195,9 @@ fn sv_135_there_is_no_binding_of_temporary_addresses() {
     }
 }
 
+// Covers SV-135.
 #[test]
-fn sv_135_confirm_checks_temporary_addresses_against_link() {
+fn confirm_checks_temporary_addresses_against_link() {
     let mut fx = Fixture::with("fe-a", legacy());
     let confirm = || Msg::of(msg::CONFIRM);
     let on_link = fx.send(ta(confirm(), 1, &[ON_LINK])).expect("a Reply");
@@ -207,8 +213,9 @@ fn sv_135_confirm_checks_temporary_addresses_against_link() {
     assert_eq!(fx.discarded(Discard::ConfirmWithoutAddress), 1);
 }
 
+// Covers SV-135.
 #[test]
-fn sv_135_temporary_ias_are_bounded_and_checked_like_others() {
+fn temporary_ias_are_bounded_and_checked_like_others() {
     let mut fx = Fixture::with("fe-a", legacy());
     assert!(
         fx.send(ta(Msg::bare(msg::INFORMATION_REQUEST), 1, &[]))
@@ -243,8 +250,9 @@ fn sv_135_temporary_ias_are_bounded_and_checked_like_others() {
     }
 }
 
+// Covers SV-135.
 #[test]
-fn sv_135_ia_ta_is_ignored_without_legacy() {
+fn ia_ta_is_ignored_without_legacy() {
     let mut fx = Fixture::new();
     let offer = fx
         .send(ta(Msg::solicit().na(1, &[]), 5, &[]).opt(opt::IA_TA, &[1]))
@@ -262,8 +270,9 @@ fn sv_135_ia_ta_is_ignored_without_legacy() {
     assert_eq!(tas(&reply), []);
 }
 
+// Covers SV-135, SEC-01, SEC-10.
 #[test]
-fn sv_135_sec_01_sec_10_use_multicast_respects_rate_limits_and_drop_classes() {
+fn use_multicast_respects_rate_limits_and_drop_classes() {
     let mut wire = legacy();
     wire.limits = Some(v1::Limits {
         messages_per_client: Some(4),

@@ -112,8 +112,9 @@ fn with_timers(addresses: (u32, u32), prefixes: (u32, u32)) -> Fixture {
     Fixture::with("fe-a", wire)
 }
 
+// Covers SV-208.
 #[test]
-fn sv_208_t1_and_t2_follow_the_pool_in_every_answer() {
+fn t1_and_t2_follow_the_pool_in_every_answer() {
     for (timers, expected) in [
         ((0, 0), (1500, 2400)),
         ((100, 0), (300, 2400)),
@@ -123,8 +124,10 @@ fn sv_208_t1_and_t2_follow_the_pool_in_every_answer() {
         let leased = fx
             .send(Msg::request().na(1, &[]).pd(1, &[]))
             .expect("a Reply");
-        let (address, prefix) = (leased.na().one().to_string(), leased.pd().one().to_string());
+        let address = leased.na().one().to_string();
+        let prefix = leased.pd().one().to_string();
         fx.commit();
+
         for message in [
             Msg::solicit(),
             Msg::solicit().rapid_commit(),
@@ -142,8 +145,9 @@ fn sv_208_t1_and_t2_follow_the_pool_in_every_answer() {
     }
 }
 
+// Covers SV-207.
 #[test]
-fn sv_207_all_ias_get_earliest_t1_and_t2() {
+fn all_ias_get_earliest_t1_and_t2() {
     let mut fx = with_timers((250, 900), (500, 600));
     let reply = fx
         .send(Msg::request().na(1, &[]).pd(1, &[]))

@@ -41,12 +41,15 @@ fn services() -> Vec<ServiceStatus> {
 
 /// Covers every combination of the partners' status and the offer's origin, with several values of Elapsed Time and
 /// the retransmission flag.
+// Covers FO-910.
 #[test]
-fn fo_910_decision_table() {
+fn one_of_two_live_partners_answers_at_once_and_both_answer_a_retransmission() {
     let network = validated(network());
     let relationship = &network.relationships[0];
-    let (a, b) = (frontend("fe-a"), frontend("fe-b"));
+    let a = frontend("fe-a");
+    let b = frontend("fe-b");
     let bucket = BucketKey::of_server(relationship.server_duid.as_bytes()).bucket(DUID);
+
     let mut cases = 0;
     for status_a in services() {
         for status_b in services() {
@@ -82,6 +85,7 @@ fn fo_910_decision_table() {
                     };
                     decide(&turn)
                 };
+
                 let early = [decide_for(true, 500, false), decide_for(false, 500, false)];
                 let answers = early.map(|answer| answer != Decision::Defer);
                 // If only one partner receives the message, whether it is `a`.
@@ -120,6 +124,7 @@ fn fo_910_decision_table() {
                         )
                     }
                 }
+
                 for me_is_a in [true, false] {
                     assert_ne!(decide_for(me_is_a, 501, false), Decision::Defer);
                     assert_ne!(decide_for(me_is_a, 0, true), Decision::Defer);
@@ -131,8 +136,9 @@ fn fo_910_decision_table() {
     assert_eq!(cases, 8 * 8 * 3);
 }
 
+// Covers FO-206.
 #[test]
-fn fo_206_deferred_messages_are_answered_when_partner_link_goes_down() {
+fn deferred_messages_are_answered_when_partner_link_goes_down() {
     let mut fx = Fixture::with("fe-b", network());
     assert!(fx.send(Msg::solicit().na(1, &[])).is_none());
     assert!(fx.send(Msg::solicit().xid([2, 2, 2]).na(2, &[])).is_none());
@@ -165,8 +171,9 @@ fn fo_206_deferred_messages_are_answered_when_partner_link_goes_down() {
 
 /// Frontends apply a new configuration at different times, so both the old and the new partner may have dropped the
 /// message.
+// Covers FO-913.
 #[test]
-fn fo_913_deferred_message_is_answered_when_partner_is_replaced() {
+fn deferred_message_is_answered_when_partner_is_replaced() {
     let mut fx = Fixture::with("fe-b", network());
     assert!(fx.send(Msg::solicit().na(1, &[])).is_none());
     let mut later = network();
@@ -187,8 +194,9 @@ fn fo_913_deferred_message_is_answered_when_partner_is_replaced() {
     );
 }
 
+// Covers FO-913.
 #[test]
-fn fo_913_deferred_message_is_answered_when_roles_swap() {
+fn deferred_message_is_answered_when_roles_swap() {
     let mut fx = Fixture::with("fe-b", network());
     assert!(fx.send(Msg::solicit().na(1, &[])).is_none());
     let mut swapped = network();
@@ -200,8 +208,9 @@ fn fo_913_deferred_message_is_answered_when_roles_swap() {
     assert_eq!(fx.engine.counters().answered_because(Cause::Bucket), 1);
 }
 
+// Covers FO-206.
 #[test]
-fn fo_206_frontend_defers_when_own_link_is_marked_down() {
+fn frontend_defers_when_own_link_is_marked_down() {
     let mut fx = Fixture::new();
     fx.report_liveness("fe-a", true, &[LAN], None);
     fx.commit();
@@ -255,12 +264,14 @@ fn irrelevant_liveness_report_keeps_held_message_and_deadline() {
 
 #[test]
 fn relayed_message_is_answered_by_partner_that_sees_relay() {
-    let (mut a, mut b) = (Fixture::new(), Fixture::with("fe-b", network()));
+    let mut a = Fixture::new();
+    let mut b = Fixture::with("fe-b", network());
     for fx in [&mut a, &mut b] {
         fx.report_liveness("fe-a", true, &[], Some(&[]));
         fx.report_liveness("fe-b", true, &[], Some(&[]));
         fx.commit();
     }
+
     assert!(
         b.send_relayed(&through_relay()).is_none(),
         "neither partner has reported the relay"
@@ -272,6 +283,7 @@ fn relayed_message_is_answered_by_partner_that_sees_relay() {
         "its own relay list also triggers re-evaluation"
     );
     assert_eq!(b.engine.counters().answered_because(Cause::RelayUnseen), 1);
+
     a.report_liveness("fe-b", true, &[], Some(&[RELAY]));
     let again = relayed(
         "2001:db8:1::1",
@@ -283,6 +295,7 @@ fn relayed_message_is_answered_by_partner_that_sees_relay() {
         a.send_relayed(&again).is_none(),
         "the store's relay list decides"
     );
+
     // The relay reaches both, so the bucket's owner, the primary, answers.
     let both = relayed(
         "2001:db8:1::1",
@@ -293,6 +306,7 @@ fn relayed_message_is_answered_by_partner_that_sees_relay() {
         fx.report_liveness("fe-a", true, &[], Some(&[RELAY]));
     }
     assert!(a.send_relayed(&both).is_some() && b.send_relayed(&both).is_none());
+
     // A partner with too many relays to list is assumed to see all of them.
     b.report_liveness("fe-a", true, &[], None);
     let unknown = relayed(
@@ -325,8 +339,9 @@ fn report(link: LinkId, received: u64, unanswered: u64) -> LinkReport {
     }
 }
 
+// Covers FO-206.
 #[test]
-fn fo_206_heartbeats_report_received_and_unanswered_per_link() {
+fn heartbeats_report_received_and_unanswered_per_link() {
     let mut fx = Fixture::with("fe-b", network());
     fx.wait(200);
     reports(&mut fx);
@@ -397,8 +412,9 @@ fn traffic_while_disconnected_is_not_reported() {
     assert!(reports(&mut fx).iter().all(Vec::is_empty));
 }
 
+// Covers FO-206.
 #[test]
-fn fo_206_carrier_loss_triggers_immediate_heartbeat() {
+fn carrier_loss_triggers_immediate_heartbeat() {
     let mut fx = Fixture::new();
     let health = |carrier, packets_seen| {
         vec![InterfaceHealth {
@@ -434,8 +450,9 @@ fn was_reported(fx: &Fixture, kind: UpdateKind) -> bool {
     })
 }
 
+// Covers FO-206.
 #[test]
-fn fo_206_unhandled_release_or_decline_is_applied_after_two_seconds() {
+fn unhandled_release_or_decline_is_applied_after_two_seconds() {
     for (kind, update) in [
         (msg::RELEASE, UpdateKind::Release),
         (msg::DECLINE, UpdateKind::Decline),

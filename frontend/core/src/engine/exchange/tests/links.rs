@@ -19,8 +19,9 @@ fn is_wan(answer: Option<Response>) -> Option<bool> {
     Some(servers == ip("2001:db8::99").octets())
 }
 
+// Covers SV-151.
 #[test]
-fn sv_151_direct_messages_come_from_the_receiving_interfaces_link() {
+fn direct_messages_come_from_the_receiving_interfaces_link() {
     let mut fx = Fixture::new();
     assert_eq!(
         is_wan(fx.send_on(1, CLIENT, 546, MULTICAST, info_request().as_ref())),
@@ -37,8 +38,9 @@ fn sv_151_direct_messages_come_from_the_receiving_interfaces_link() {
     assert_eq!(fx.discarded(Discard::NoLink), 1, "SV-155");
 }
 
+// Covers SV-151.
 #[test]
-fn sv_151_source_address_does_not_select_link() {
+fn source_address_does_not_select_link() {
     let mut fx = Fixture::new();
     // An address of another link, of this link, and of no link.
     for source in ["2001:db8:2::9", "2001:db8:1::9", "2001:db8:77::9"] {
@@ -67,8 +69,9 @@ fn sv_151_source_address_does_not_select_link() {
     assert_eq!(fx.discarded(Discard::NoLink), 2);
 }
 
+// Covers SV-151.
 #[test]
-fn sv_151_a_host_of_one_link_can_neither_release_nor_take_leases_of_another() {
+fn a_host_of_one_link_can_neither_release_nor_take_leases_of_another() {
     let mut fx = Fixture::new();
     let leased = fx
         .send(Msg::request().na(1, &[]))
@@ -77,7 +80,9 @@ fn sv_151_a_host_of_one_link_can_neither_release_nor_take_leases_of_another() {
         .one();
     fx.commit();
     fx.to_store.clear();
-    let (lan_source, address) = ("2001:db8:1::9", leased.ip().to_string());
+
+    let lan_source = "2001:db8:1::9";
+    let address = leased.ip().to_string();
     // `wan` has no pool, so any lease that the host gets there would be from `lan`.
     let released = Msg::to_server(msg::RELEASE).na(1, &[&address]);
     fx.send_on(2, lan_source, 546, MULTICAST, released.as_ref());
@@ -91,6 +96,7 @@ fn sv_151_a_host_of_one_link_can_neither_release_nor_take_leases_of_another() {
         )
         .is_none_or(|answer| { answer.ias.iter().all(|ia| ia.leases.is_empty()) })
     );
+
     fx.drain();
     let reported = fx.to_store.iter().any(|message| {
         matches!(message, leasehold_model::session::ToStore::Batch(batch) if !batch.updates.is_empty())
@@ -98,8 +104,9 @@ fn sv_151_a_host_of_one_link_can_neither_release_nor_take_leases_of_another() {
     assert!(!reported, "nothing has changed");
 }
 
+// Covers SV-152, TRAP-6.
 #[test]
-fn sv_152_trap_6_innermost_nonzero_link_address_wins() {
+fn innermost_nonzero_link_address_wins() {
     let mut fx = Fixture::new();
     let lan = |inner: Vec<u8>| relayed("2001:db8:1::1", &[], inner);
     let wan = |inner: Vec<u8>| relayed("2001:db8:2::1", &[], inner);
@@ -114,8 +121,9 @@ fn sv_152_trap_6_innermost_nonzero_link_address_wins() {
     );
 }
 
+// Covers SV-152.
 #[test]
-fn sv_152_zero_link_addresses_select_receiving_interface() {
+fn zero_link_addresses_select_receiving_interface() {
     let mut fx = Fixture::new();
     let bridged = relayed("::", &[], info_request());
     assert_eq!(
@@ -129,8 +137,9 @@ fn sv_152_zero_link_addresses_select_receiving_interface() {
     );
 }
 
+// Covers SV-153.
 #[test]
-fn sv_153_an_interface_id_selects_where_the_address_cannot() {
+fn an_interface_id_selects_where_the_address_cannot() {
     let mut fx = Fixture::new();
     let by_id =
         |address: &str, id: &[u8]| relayed(address, &[(opt::INTERFACE_ID, id)], info_request());
@@ -150,8 +159,9 @@ fn sv_153_an_interface_id_selects_where_the_address_cannot() {
     );
 }
 
+// Covers SV-154.
 #[test]
-fn sv_154_any_prefix_of_a_link_selects_it() {
+fn any_prefix_of_a_link_selects_it() {
     let mut fx = Fixture::new();
     for address in ["2001:db8:1::1", "2001:db8:11:0:ffff::1"] {
         assert_eq!(

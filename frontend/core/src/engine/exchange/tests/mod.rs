@@ -1,4 +1,4 @@
-//! Wire-level conformance tests of the engine, named after requirements.
+//! Wire-level conformance tests of the engine.
 //!
 //! Each test drives an [`Engine`](crate::engine::Engine) through [`Fixture`]. A scripted store supplies
 //! configuration, grants and commits. Messages are built option by option, and responses are decoded with the codec.

@@ -21,8 +21,9 @@ fn reply_fqdn(names: Option<Names>, sent: &[u8]) -> Option<Vec<u8>> {
         .map(|data| data[1..].to_vec())
 }
 
+// Covers DN-04, SEC-09.
 #[test]
-fn dn_04_sec_09_reply_has_sanitised_fqdn() {
+fn reply_has_sanitised_fqdn() {
     let names = Names {
         domain: "lab".into(),
         ..Names::default()
@@ -112,9 +113,13 @@ fn recorded_name(fx: &Fixture) -> Option<(String, u32)> {
     Some((name.fqdn, name.flags))
 }
 
+// Covers DN-01, DN-03, DN-05.
 #[test]
-fn dn_01_dn_03_dn_05_the_flags_say_which_updates_are_made() {
-    let (s, o, n) = (1, 2, 4);
+fn the_flags_say_which_updates_are_made() {
+    let s = 1;
+    let o = 2;
+    let n = 4;
+
     for (update, answers) in [
         (NameUpdates::Unspecified, [n, n | o, n]),
         (NameUpdates::AsAsked, [0, s, n]),
@@ -131,6 +136,7 @@ fn dn_01_dn_03_dn_05_the_flags_say_which_updates_are_made() {
                 (expected, None),
                 "{update:?} {requested}"
             );
+
             assert_eq!(
                 fx.send(with_fqdn(Msg::request(), requested, PC))
                     .unwrap()
@@ -145,8 +151,9 @@ fn dn_01_dn_03_dn_05_the_flags_say_which_updates_are_made() {
     }
 }
 
+// Covers DN-03.
 #[test]
-fn dn_03_no_update_is_promised_without_matching_zone() {
+fn no_update_is_promised_without_matching_zone() {
     for (kept, expected) in [("lab", 1), ("org", 6), ("8.b.d.0.1.0.0.2.ip6.arpa", 2)] {
         let mut fx = with_dns_updates(NameUpdates::Both, |wire, _| {
             wire.zones.retain(|zone| zone.name == kept)
@@ -162,8 +169,9 @@ fn dn_03_no_update_is_promised_without_matching_zone() {
     }
 }
 
+// Covers DN-02.
 #[test]
-fn dn_02_fqdn_is_returned_only_if_requested() {
+fn fqdn_is_returned_only_if_requested() {
     let mut fx = with_dns_updates(NameUpdates::Both, |_, _| {});
     let reply = fx
         .send(Msg::request().opt(39, b"\x01\x02pc").na(1, &[ADDRESS]))
@@ -190,20 +198,20 @@ fn a_client_gets_no_address_record_outside_the_domain() {
 #[test]
 fn rule_overrides_client_name_and_missing_names_are_generated() {
     let mut fx = with_dns_updates(NameUpdates::Both, |_, names| {
-        (names.rule, names.unasked) = (
-            "ifelse(option[15].exists, concat('Room/', option[15].hex), '')".into(),
-            true,
-        );
+        names.rule = "ifelse(option[15].exists, concat('Room/', option[15].hex), '')".into();
+        names.unasked = true;
     });
     fx.send(Msg::request().na(1, &[ADDRESS])).unwrap();
     assert_eq!(recorded_name(&fx).unwrap().0, "host-2001-db8-1--1001.lab");
+
     fx.send(with_fqdn(Msg::renew().opt(15, b"\0\x0212"), 1, PC))
         .unwrap();
     assert_eq!(recorded_name(&fx).unwrap().0, "room12.lab");
 }
 
+// Covers DN-17.
 #[test]
-fn dn_17_renewal_keeps_name_or_reports_change() {
+fn renewal_keeps_name_or_reports_change() {
     let mut fx = with_dns_updates(NameUpdates::Both, |wire, _| {
         wire.pools[0].cache_permille = Some(900)
     });
@@ -233,8 +241,9 @@ fn dn_17_renewal_keeps_name_or_reports_change() {
     );
 }
 
+// Covers SEC-09.
 #[test]
-fn sec_09_sanitised_name_is_kept_without_naming_settings() {
+fn sanitised_name_is_kept_without_naming_settings() {
     let mut fx = Fixture::new();
     let reply = fx
         .send(with_fqdn(Msg::request(), 1, b"\x05\x1b]Pc\x07"))

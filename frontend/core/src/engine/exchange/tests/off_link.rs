@@ -53,8 +53,9 @@ fn with_old_address() -> (Fixture, String) {
     (fx, leased)
 }
 
+// Covers SV-303.
 #[test]
-fn sv_303_reply_matches_advertise_after_renumbering() {
+fn reply_matches_advertise_after_renumbering() {
     let (mut fx, leased) = with_old_address();
     let offered = fx
         .send(Msg::solicit().na(1, &[&leased]))
@@ -74,8 +75,9 @@ fn sv_303_reply_matches_advertise_after_renumbering() {
     assert_eq!(refusal.na().status, Some(status::NOT_ON_LINK));
 }
 
+// Covers SV-332, SV-341.
 #[test]
-fn sv_332_sv_341_off_link_address_is_withdrawn() {
+fn off_link_address_is_withdrawn() {
     let (mut fx, leased) = with_old_address();
     let reply = fx.send(Msg::renew().na(1, &[&leased])).expect("a Reply");
     assert_eq!(reply.na().lifetimes_of(&leased), Some((0, 0)));
@@ -95,8 +97,9 @@ fn sv_332_sv_341_off_link_address_is_withdrawn() {
     assert_eq!(reply.na().lifetimes_of(&leased), Some((0, 0)));
 }
 
+// Covers SV-344.
 #[test]
-fn sv_344_off_link_address_is_not_withdrawn_while_disconnected() {
+fn off_link_address_is_not_withdrawn_while_disconnected() {
     let (mut fx, leased) = with_old_address();
     fx.engine.disconnected(fx.now);
     let reply = fx.send(Msg::renew().na(1, &[&leased])).expect("a Reply");
@@ -104,8 +107,9 @@ fn sv_344_off_link_address_is_not_withdrawn_while_disconnected() {
     assert!(valid > 0, "the remaining lifetime");
 }
 
+// Covers SV-332, SV-334.
 #[test]
-fn sv_332_sv_334_released_lease_of_removed_pool_is_withdrawn_on_renewal() {
+fn released_lease_of_removed_pool_is_withdrawn_on_renewal() {
     let mut with_both = renumbered();
     with_both.links[0]
         .prefixes

@@ -39,8 +39,9 @@ fn request_all(codes: &[u16]) -> Msg {
     Msg::request().na(1, &[]).oro(codes)
 }
 
+// Covers SV-202.
 #[test]
-fn sv_202_unrequested_options_only_where_they_are_forced() {
+fn unrequested_options_are_sent_only_if_forced() {
     let mut wire = network();
     wire.options
         .as_mut()
@@ -56,8 +57,9 @@ fn sv_202_unrequested_options_only_where_they_are_forced() {
     assert!(answer.option(opt::DNS_SERVERS).is_none());
 }
 
+// Covers OP-05.
 #[test]
-fn op_05_reservation_before_class_before_pool_before_link_before_global() {
+fn precedence_is_reservation_class_pool_link_global() {
     let name = |text: &str| leasehold_model::options::encode_name(text).expect("a name");
     let scopes = [
         "global.example",
@@ -101,8 +103,9 @@ fn op_05_reservation_before_class_before_pool_before_link_before_global() {
     }
 }
 
+// Covers OP-05.
 #[test]
-fn op_05_first_class_wins() {
+fn first_class_wins() {
     let mut wire = network();
     let first = v1::Class {
         options: options(&[(31, &ip("2001:db8::1").octets())]),
@@ -129,8 +132,9 @@ fn op_05_first_class_wins() {
     );
 }
 
+// Covers OP-02, SV-204.
 #[test]
-fn op_02_sv_204_requested_vendor_options_appear_once_per_enterprise() {
+fn requested_vendor_options_appear_once_per_enterprise() {
     let mut wire = network();
     let cable = [
         &[0, 0, 0x11, 0x8b][..],
@@ -157,16 +161,18 @@ fn op_02_sv_204_requested_vendor_options_appear_once_per_enterprise() {
     );
 }
 
+// Covers OP-03.
 #[test]
-fn op_03_a_user_class_is_not_sent_back() {
+fn a_user_class_is_not_sent_back() {
     let answer = Fixture::new()
         .send(request_all(&[15]).opt(15, &[0, 2, 1, 2]))
         .expect("a Reply");
     assert!(answer.option(opt::USER_CLASS).is_none());
 }
 
+// Covers OP-04.
 #[test]
-fn op_04_architectures_use_server_order_and_release_omits_boot_options() {
+fn architectures_use_server_order_and_release_omits_boot_options() {
     let mut wire = network();
     let url = b"http://[2001:db8::1]/boot";
     wire.options = options(&[(59, url)]);
@@ -199,8 +205,9 @@ fn op_04_architectures_use_server_order_and_release_omits_boot_options() {
     assert!(released.option(59).is_none() && released.option(61).is_none());
 }
 
+// Covers OP-06.
 #[test]
-fn op_06_removed_option_is_absent_from_next_reply() {
+fn removed_option_is_absent_from_next_reply() {
     let mut fx = Fixture::new();
     let leased = fx.send(request_all(&[23, 24])).expect("a Reply");
     assert!(leased.option(opt::DOMAIN_LIST).is_some());
@@ -221,13 +228,16 @@ fn op_06_removed_option_is_absent_from_next_reply() {
     );
 }
 
+// Covers SV-203.
 #[test]
-fn sv_203_a_configured_vendor_class_is_sent_only_on_request() {
-    let (mut wire, class) = (network(), b"\0\0\x01\x57\0\x0aHTTPClient");
+fn a_configured_vendor_class_is_sent_only_on_request() {
+    let mut wire = network();
+    let class = b"\0\0\x01\x57\0\x0aHTTPClient";
     wire.options = options(&[(16, class)]);
     let mut fx = Fixture::loading("fe-a", wire);
     fx.load_done();
     fx.pool_exhausted(ADDRESSES);
+
     for (requested, expected) in [(16, Some(class.as_slice())), (23, None)] {
         let answer = fx
             .send(Msg::solicit().na(1, &[]).oro(&[requested]))
@@ -236,8 +246,9 @@ fn sv_203_a_configured_vendor_class_is_sent_only_on_request() {
     }
 }
 
+// Covers SV-205.
 #[test]
-fn sv_205_max_rt_options_are_sent_with_refusals() {
+fn max_rt_options_are_sent_with_refusals() {
     let mut wire = network();
     wire.options = options(&[(82, &[0, 0, 0, 60]), (83, &[0, 1, 0x51, 0x80])]);
     let mut fx = Fixture::loading("fe-a", wire);
@@ -257,8 +268,9 @@ fn sv_205_max_rt_options_are_sent_with_refusals() {
     );
 }
 
+// Covers SV-306.
 #[test]
-fn sv_306_configured_preference_appears_only_in_advertise() {
+fn configured_preference_appears_only_in_advertise() {
     for (preference, expected) in [(0, None), (1, Some(1)), (255, Some(255))] {
         let mut wire = network();
         wire.relationships[0].preference = preference;
@@ -274,8 +286,9 @@ fn sv_306_configured_preference_appears_only_in_advertise() {
     }
 }
 
+// Covers SV-352.
 #[test]
-fn sv_352_the_refresh_time_only_in_replies_to_information_requests() {
+fn refresh_time_is_sent_only_in_replies_to_information_requests() {
     let mut wire = network();
     wire.options = options(&[(32, &[0, 0, 2, 0x58]), (83, &[0, 0, 0, 60])]);
     let mut fx = Fixture::with("fe-a", wire);
@@ -301,8 +314,9 @@ fn sv_352_the_refresh_time_only_in_replies_to_information_requests() {
     );
 }
 
+// Covers SV-351.
 #[test]
-fn sv_351_no_class_options_without_client_id() {
+fn no_class_options_without_client_id() {
     let mut wire = network();
     let own = v1::Class {
         options: options(&[(23, &ip("2001:db8::aa").octets())]),
@@ -324,8 +338,9 @@ fn sv_351_no_class_options_without_client_id() {
     assert_ne!(option_values(&unknown, 23), option_values(&known, 23));
 }
 
+// Covers SV-113.
 #[test]
-fn sv_113_options_exceeding_mtu_are_omitted_and_counted() {
+fn options_exceeding_mtu_are_omitted_and_counted() {
     let mut wire = network();
     let long = [7u8; 700];
     wire.options = options(&[
@@ -342,8 +357,9 @@ fn sv_113_options_exceeding_mtu_are_omitted_and_counted() {
     assert_eq!(fx.engine.counters().options_omitted, 1);
 }
 
+// Covers SV-113, OP-05.
 #[test]
-fn sv_113_op_05_long_class_option_does_not_displace_dns_servers() {
+fn long_class_option_does_not_displace_dns_servers() {
     let long = [&[0, 0, 0, 9, 0, 1, 0x04, 0x60][..], &[7; 0x460]].concat();
     let mut wire = network();
     wire.classes = vec![v1::Class {

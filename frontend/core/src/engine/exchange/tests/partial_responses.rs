@@ -26,8 +26,9 @@ fn more_addresses() -> v1::Pool {
     )
 }
 
+// Covers FO-904.
 #[test]
-fn fo_904_client_with_zero_elapsed_time_is_eventually_answered() {
+fn client_with_zero_elapsed_time_is_eventually_answered() {
     let mut fx = with_ranges("fe-a", network(), &[ADDRESSES]);
     fx.engine.disconnected(fx.now);
     assert!(fx.send(Msg::solicit().na(1, &[]).pd(2, &[])).is_none());
@@ -35,8 +36,9 @@ fn fo_904_client_with_zero_elapsed_time_is_eventually_answered() {
     assert!(fx.send(Msg::solicit().na(1, &[]).pd(2, &[])).is_some());
 }
 
+// Covers FO-904.
 #[test]
-fn fo_904_without_the_store_a_renewal_is_answered_at_once() {
+fn without_the_store_a_renewal_is_answered_at_once() {
     let mut fx = with_ranges("fe-a", network(), &[ADDRESSES]);
     let address = fx
         .send(Msg::request().na(1, &[]))
@@ -50,8 +52,9 @@ fn fo_904_without_the_store_a_renewal_is_answered_at_once() {
     assert_eq!(reply.na().one(), address);
 }
 
+// Covers FO-904.
 #[test]
-fn fo_904_partner_does_not_defer_back() {
+fn partner_does_not_defer_back() {
     let mut fx = with_ranges("fe-b", network(), &[ADDRESSES]);
     fx.engine.disconnected(fx.now);
     assert!(
@@ -60,8 +63,9 @@ fn fo_904_partner_does_not_defer_back() {
     );
 }
 
+// Covers FO-904.
 #[test]
-fn fo_904_disconnected_frontend_prefers_partners_reserve_to_later_pool() {
+fn disconnected_frontend_prefers_partners_reserve_to_later_pool() {
     let mut wire = network();
     wire.pools.push(more_addresses());
     wire.relationships[0].pools.push("more".into());
@@ -88,15 +92,15 @@ fn new_router_gets_relationship_that_can_fill_both_ias() {
             4,
         ),
     ]);
-    let (name, pools) = ("r2".into(), vec!["more".into(), "p2".into()]);
     wire.relationships.push(v1::Relationship {
-        name,
-        pools,
+        name: "r2".into(),
+        pools: vec!["more".into(), "p2".into()],
         server_duid: OTHER_SERVER_DUID.to_vec(),
         ..wire.relationships[0].clone()
     });
     let mut fx = with_ranges("fe-a", wire, &[ADDRESSES, PoolId(3), PoolId(4)]);
     fx.pool_exhausted(PREFIXES);
+
     for client in 0..16 {
         let solicit = Msg::bare(1)
             .client(&[0, 3, 0, 1, 9, client])
@@ -110,8 +114,9 @@ fn new_router_gets_relationship_that_can_fill_both_ias() {
     }
 }
 
+// Covers FO-904.
 #[test]
-fn fo_904_router_is_deferred_again_after_each_restart() {
+fn router_is_deferred_again_after_each_restart() {
     let mut fx = with_ranges("fe-a", network(), &[ADDRESSES]);
     fx.engine.disconnected(fx.now);
     for start in 0..3 {

@@ -47,8 +47,9 @@ fn inside(outer: &str, inner: Prefix) -> bool {
     prefix(outer).contains(inner)
 }
 
+// Covers PD-01.
 #[test]
-fn pd_01_binding_is_keyed_by_client_ia_type_and_iaid() {
+fn binding_is_keyed_by_client_ia_type_and_iaid() {
     let mut fx = Fixture::new();
     let first = fx
         .send(Msg::request().pd(1, &[]))
@@ -80,8 +81,9 @@ fn pd_01_binding_is_keyed_by_client_ia_type_and_iaid() {
     );
 }
 
+// Covers PD-02.
 #[test]
-fn pd_02_prefix_has_zero_host_bits_and_configured_lifetimes() {
+fn prefix_has_zero_host_bits_and_configured_lifetimes() {
     let mut fx = Fixture::new();
     let reply = fx.send(Msg::request().pd(1, &[])).expect("a Reply");
     let assigned = reply.pd().one();
@@ -92,8 +94,9 @@ fn pd_02_prefix_has_zero_host_bits_and_configured_lifetimes() {
     );
 }
 
+// Covers PD-03.
 #[test]
-fn pd_03_several_prefixes_of_an_ia_pd_are_kept_as_a_set() {
+fn several_prefixes_of_an_ia_pd_are_kept_as_a_set() {
     let mut fx = Fixture::new();
     fx.lease("2001:db8:8000:8000::/56", DUID, 1, LeaseState::Active);
     fx.lease("2001:db8:8000:8100::/56", DUID, 1, LeaseState::Active);
@@ -115,8 +118,9 @@ fn pd_03_several_prefixes_of_an_ia_pd_are_kept_as_a_set() {
     }
 }
 
+// Covers PD-03.
 #[test]
-fn pd_03_ia_pds_get_adjacent_prefixes_up_to_client_limit() {
+fn ia_pds_get_adjacent_prefixes_up_to_client_limit() {
     let mut fx = Fixture::new();
     let mut message = Msg::request();
     for iaid in 0..9 {
@@ -143,8 +147,9 @@ fn pd_03_ia_pds_get_adjacent_prefixes_up_to_client_limit() {
     assert!(gaps <= 1, "{assigned:x?}");
 }
 
+// Covers PD-04.
 #[test]
-fn pd_04_hint_selects_exact_or_next_shorter_length() {
+fn hint_selects_exact_or_next_shorter_length() {
     for (hint, length) in [
         ("::/48", 48),
         ("::/56", 56),
@@ -169,8 +174,9 @@ fn pd_04_hint_selects_exact_or_next_shorter_length() {
     }
 }
 
+// Covers PD-04.
 #[test]
-fn pd_04_length_hint_overrides_current_or_previous_prefix() {
+fn length_hint_overrides_current_or_previous_prefix() {
     let mut fx = three_lengths();
     fx.lease("2001:db8:8000:200::/56", DUID, 1, LeaseState::Free);
     let offered = fx
@@ -224,8 +230,9 @@ fn pd_04_length_hint_overrides_current_or_previous_prefix() {
     assert_eq!(other.pd().one(), leased);
 }
 
+// Covers PD-04.
 #[test]
-fn pd_04_length_hint_overrides_released_prefix() {
+fn length_hint_overrides_released_prefix() {
     let mut fx = three_lengths();
     let leased = fx
         .send(Msg::request().pd(1, &["::/56"]))
@@ -246,8 +253,9 @@ fn pd_04_length_hint_overrides_released_prefix() {
     }
 }
 
+// Covers PD-04.
 #[test]
-fn pd_04_client_without_hint_gets_its_latest_prefix() {
+fn client_without_hint_gets_its_latest_prefix() {
     let mut fx = three_lengths();
     fx.send(Msg::request().pd(1, &["::/56"])).expect("a Reply");
     fx.wait(1000);
@@ -265,8 +273,9 @@ fn pd_04_client_without_hint_gets_its_latest_prefix() {
     }
 }
 
+// Covers PD-04.
 #[test]
-fn pd_04_unsatisfiable_hint_keeps_current_prefix() {
+fn unsatisfiable_hint_keeps_current_prefix() {
     let mut fx = Fixture::new();
     let leased = fx
         .send(Msg::request().pd(1, &[]))
@@ -282,8 +291,9 @@ fn pd_04_unsatisfiable_hint_keeps_current_prefix() {
     );
 }
 
+// Covers PD-04.
 #[test]
-fn pd_04_next_shorter_length_overrides_current_prefix() {
+fn next_shorter_length_overrides_current_prefix() {
     // Pools of /60, /56 and /48.
     for (current, hint, expected_len) in [
         ("::/60", "::/59", 56),
@@ -325,8 +335,9 @@ fn pd_04_next_shorter_length_overrides_current_prefix() {
     }
 }
 
+// Covers PD-05.
 #[test]
-fn pd_05_listed_current_prefix_overrides_length_hint() {
+fn listed_current_prefix_overrides_length_hint() {
     for hint in ["::/48", "::/56", "::/59", "::/60"] {
         let mut fx = three_lengths();
         let leased = fx
@@ -345,8 +356,9 @@ fn pd_05_listed_current_prefix_overrides_length_hint() {
     }
 }
 
+// Covers PD-05.
 #[test]
-fn pd_05_listed_free_prefix_overrides_length_hint_and_current_prefix() {
+fn listed_free_prefix_overrides_length_hint_and_current_prefix() {
     let mut fx = three_lengths();
     fx.send(Msg::request().pd(1, &["::/60"])).expect("a Reply");
     let free = "2001:db8:8000:700::/56";
@@ -369,8 +381,9 @@ fn pd_05_listed_free_prefix_overrides_length_hint_and_current_prefix() {
     assert_eq!(assigned.len_bits(), 48);
 }
 
+// Covers PD-04.
 #[test]
-fn pd_04_each_ia_pd_follows_its_own_hint() {
+fn each_ia_pd_follows_its_own_hint() {
     let mut fx = three_lengths();
     let message = || {
         Msg::request()
@@ -396,8 +409,9 @@ fn pd_04_each_ia_pd_follows_its_own_hint() {
     assert_eq!(lengths, [60, 48, 60]);
 }
 
+// Covers PD-05.
 #[test]
-fn pd_05_prefix_hint_falls_back_to_length_then_policy() {
+fn prefix_hint_falls_back_to_length_then_policy() {
     let mut fx = three_lengths();
     let assigned = fx
         .send(Msg::request().pd(1, &["2001:db8:8000:700::/56"]))
@@ -428,8 +442,9 @@ fn pd_05_prefix_hint_falls_back_to_length_then_policy() {
 }
 
 /// A router that comes from another server requests its old prefix without a separate length hint.
+// Covers PD-05.
 #[test]
-fn pd_05_foreign_prefix_acts_as_length_hint() {
+fn foreign_prefix_acts_as_length_hint() {
     for message in [Msg::solicit(), Msg::request(), Msg::renew(), Msg::rebind()] {
         for length in [48, 56, 60] {
             let mut fx = three_lengths();
@@ -447,8 +462,9 @@ fn pd_05_foreign_prefix_acts_as_length_hint() {
     }
 }
 
+// Covers PD-06.
 #[test]
-fn pd_06_renewal_ignores_length_hint() {
+fn renewal_ignores_length_hint() {
     let mut fx = three_lengths();
     let leased = fx
         .send(Msg::request().pd(1, &[]))
@@ -466,8 +482,9 @@ fn pd_06_renewal_ignores_length_hint() {
     }
 }
 
+// Covers PD-07.
 #[test]
-fn pd_07_a_hint_is_not_remembered() {
+fn a_hint_is_not_remembered() {
     let mut fx = three_lengths();
     let hinted = fx
         .send(Msg::solicit().pd(1, &["::/60"]))
@@ -482,8 +499,9 @@ fn pd_07_a_hint_is_not_remembered() {
     assert_eq!((hinted.len_bits(), plain.len_bits()), (60, 56));
 }
 
+// Covers PD-12.
 #[test]
-fn pd_12_ias_are_answered_independently() {
+fn ias_are_answered_independently() {
     let mut fx = Fixture::loading("fe-a", network());
     fx.load_done();
     fx.pool_exhausted(super::fixture::ADDRESSES);
@@ -517,8 +535,9 @@ fn request_via(fx: &mut Fixture, relay: &str, client: u8) -> Prefix {
     fx.send_relayed(&wrapped).expect("a Reply").pd().one()
 }
 
+// Covers PD-13.
 #[test]
-fn pd_13_relayed_reply_is_identical_and_relay_path_is_stored() {
+fn relayed_reply_is_identical_and_relay_path_is_stored() {
     let mut direct = Fixture::new();
     let expected = direct
         .send(Msg::request().pd(1, &["2001:db8:8000:100::/56"]))
@@ -551,8 +570,9 @@ fn pd_13_relayed_reply_is_identical_and_relay_path_is_stored() {
     assert!(relay.relay_chain.windows(6).any(|bytes| bytes == b"port-1"));
 }
 
+// Covers PD-13.
 #[test]
-fn pd_13_prefixes_behind_one_relay_come_from_the_same_ranges() {
+fn prefixes_behind_one_relay_come_from_the_same_ranges() {
     let mut fx = Fixture::new();
     // This frontend owns four ranges of 16 prefixes, a /52 each.
     let ranges = |fx: &mut Fixture, relay: &str, clients: std::ops::Range<u8>| {
@@ -584,8 +604,9 @@ fn pd_13_prefixes_behind_one_relay_come_from_the_same_ranges() {
     assert!(ranges(&mut fx, "2001:db8:1::1", 12..20).len() <= 3);
 }
 
+// Covers PD-15, FO-602.
 #[test]
-fn pd_15_fo_602_released_prefix_is_reused_only_after_free_event() {
+fn released_prefix_is_reused_only_after_free_event() {
     let mut wire = network();
     wire.pools[1].last = super::fixture::ip("2001:db8:8000::").octets().to_vec();
     let mut fx = Fixture::loading("fe-a", wire);
@@ -619,8 +640,9 @@ fn pd_15_fo_602_released_prefix_is_reused_only_after_free_event() {
     );
 }
 
+// Covers SV-303.
 #[test]
-fn sv_303_reply_matches_advertise_with_prefix_and_length_hints() {
+fn reply_matches_advertise_with_prefix_and_length_hints() {
     let mut fx = three_lengths();
     fx.send(Msg::request().pd(1, &["::/56"])).expect("a Reply");
     let message = Msg::solicit().pd(1, &["2001:db8:8000:700::/56", "::/60"]);

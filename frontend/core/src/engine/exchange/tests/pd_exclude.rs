@@ -67,8 +67,9 @@ fn is_released(fx: &mut Fixture) -> bool {
     })
 }
 
+// Covers PD-08, PD-09.
 #[test]
-fn pd_08_pd_09_requested_exclusion_is_nested_in_iaprefix() {
+fn requested_exclusion_is_nested_in_iaprefix() {
     let mut fx = fixture();
     for message in [Msg::solicit(), Msg::request(), Msg::renew(), Msg::rebind()] {
         let answer = fx
@@ -81,8 +82,9 @@ fn pd_08_pd_09_requested_exclusion_is_nested_in_iaprefix() {
 }
 
 /// A client that does not know the option would use the excluded part inside its site.
+// Covers PD-08.
 #[test]
-fn pd_08_client_without_support_gets_prefix_without_exclusion() {
+fn client_without_support_gets_prefix_without_exclusion() {
     let mut fx = fixture();
     for message in [Msg::solicit(), Msg::request(), Msg::renew()] {
         for hint in [DELEGATED, "::/59", "::/0"] {
@@ -104,8 +106,9 @@ fn pd_08_client_without_support_gets_prefix_without_exclusion() {
     }
 }
 
+// Covers PD-08.
 #[test]
-fn pd_08_client_without_support_can_only_renew_if_all_pools_exclude() {
+fn client_without_support_can_only_renew_if_all_pools_exclude() {
     let mut wire = network();
     wire.pools[1].exclude = Some(v1::PrefixExclude {
         length_bits: 64,
@@ -131,8 +134,9 @@ fn pd_08_client_without_support_can_only_renew_if_all_pools_exclude() {
 }
 
 /// After a firmware change, the router would use the excluded part inside its site.
+// Covers PD-08.
 #[test]
-fn pd_08_client_that_drops_support_gets_another_prefix() {
+fn client_that_drops_support_gets_another_prefix() {
     let mut fx = fixture();
     fx.send(Msg::request().oro(&[opt::PD_EXCLUDE]).pd(1, &[DELEGATED]))
         .expect("a Reply");
@@ -150,8 +154,9 @@ fn pd_08_client_that_drops_support_gets_another_prefix() {
     assert_eq!(assigned, offered);
 }
 
+// Covers PD-08.
 #[test]
-fn pd_08_option_is_omitted_for_plain_and_withdrawn_prefixes() {
+fn option_is_omitted_for_plain_and_withdrawn_prefixes() {
     let mut fx = fixture();
     let answer = fx
         .send(Msg::request().oro(&[opt::PD_EXCLUDE]).pd(2, &["::/56"]))
@@ -179,8 +184,9 @@ fn pd_08_option_is_omitted_for_plain_and_withdrawn_prefixes() {
     );
 }
 
+// Covers PD-10.
 #[test]
-fn pd_10_release_with_wrong_exclusion_gets_no_binding() {
+fn release_with_wrong_exclusion_gets_no_binding() {
     for wrong in [
         [0x00, 0x43, 0x00, 0x02, 0x40, 0x70],
         [0, 0x43, 0, 2, 0x3f, 0x78],
@@ -197,8 +203,9 @@ fn pd_10_release_with_wrong_exclusion_gets_no_binding() {
     }
 }
 
+// Covers PD-10.
 #[test]
-fn pd_10_release_with_matching_or_no_exclusion_succeeds() {
+fn release_with_matching_or_no_exclusion_succeeds() {
     // The last two are malformed and treated as absent. dhcpcd 10.0.2 sends the first of those.
     for accepted in [&VECTOR[..], &[], &[0, 0x43, 0, 0], &[0, 0x43, 0, 1, 0x40]] {
         let mut fx = fixture();
@@ -210,8 +217,9 @@ fn pd_10_release_with_matching_or_no_exclusion_succeeds() {
     }
 }
 
+// Covers PD-10, PD-14.
 #[test]
-fn pd_10_pd_14_exclusion_of_removed_pool_is_not_checked() {
+fn exclusion_of_removed_pool_is_not_checked() {
     let mut fx = fixture();
     fx.send(Msg::request().oro(&[opt::PD_EXCLUDE]).pd(1, &[DELEGATED]))
         .expect("a Reply");

@@ -50,8 +50,9 @@ fn information_request(duid: &[u8]) -> Msg {
         .oro(&REQUESTED)
 }
 
+// Covers OP-05.
 #[test]
-fn op_05_options_of_every_pool_whatever_the_order_of_the_ias() {
+fn options_of_every_pool_are_sent_whatever_the_order_of_the_ias() {
     let mut fx = Fixture::with("fe-a", wire());
     for message in [Msg::solicit, Msg::request, Msg::renew, Msg::rebind] {
         assert_all_options(
@@ -65,13 +66,16 @@ fn op_05_options_of_every_pool_whatever_the_order_of_the_ias() {
     }
 }
 
+// Covers OP-06.
 #[test]
-fn op_06_options_do_not_depend_on_listed_ias() {
+fn options_do_not_depend_on_listed_ias() {
     let mut fx = Fixture::with("fe-a", wire());
     let reply = fx
         .send(Msg::request().na(1, &[]).pd(1, &[]).oro(&REQUESTED))
         .expect("a Reply");
-    let (address, prefix) = (reply.na().one().to_string(), reply.pd().one().to_string());
+    let address = reply.na().one().to_string();
+    let prefix = reply.pd().one().to_string();
+
     assert_all_options(
         &fx.send(Msg::renew().na(1, &[&address]).oro(&REQUESTED))
             .expect("a Reply"),
@@ -81,6 +85,7 @@ fn op_06_options_do_not_depend_on_listed_ias() {
             .expect("a Reply"),
     );
     assert_all_options(&fx.send(information_request(DUID)).expect("a Reply"));
+
     // After releasing the prefix, the client no longer gets that pool's options.
     fx.send(Msg::to_server(msg::RELEASE).pd(1, &[&prefix]))
         .expect("a Reply");
@@ -94,8 +99,9 @@ fn op_06_options_do_not_depend_on_listed_ias() {
     }
 }
 
+// Covers SV-351.
 #[test]
-fn sv_351_information_request_uses_only_own_leases() {
+fn information_request_uses_only_own_leases() {
     let mut fx = Fixture::with("fe-a", wire());
     fx.send(Msg::request().na(1, &[]).pd(1, &[]))
         .expect("a Reply");
@@ -111,8 +117,9 @@ fn sv_351_information_request_uses_only_own_leases() {
     }
 }
 
+// Covers OP-05.
 #[test]
-fn op_05_first_pool_wins() {
+fn first_pool_wins() {
     let mut wire = wire();
     wire.pools[0].options = options(&[(23, &ip("2001:db8::1").octets())]);
     wire.links[0].options = options(&[(31, &ip("2001:db8::2").octets())]);
@@ -128,8 +135,9 @@ fn op_05_first_pool_wins() {
     }
 }
 
+// Covers OP-05.
 #[test]
-fn op_05_globally_forced_option_uses_pool_value() {
+fn globally_forced_option_uses_pool_value() {
     let mut wire = wire();
     wire.options.as_mut().expect("default options").options[0].forced = true;
     let mut fx = Fixture::with("fe-a", wire);
@@ -139,8 +147,9 @@ fn op_05_globally_forced_option_uses_pool_value() {
     assert_option(&answer, opt::DNS_SERVERS, &ip("2001:db8::23").octets());
 }
 
+// Covers SV-351.
 #[test]
-fn sv_351_information_request_triggers_lookup_while_loading() {
+fn information_request_triggers_lookup_while_loading() {
     let mut fx = Fixture::loading("fe-a", wire());
     fx.commit();
     assert!(
@@ -171,8 +180,9 @@ fn sv_351_information_request_triggers_lookup_while_loading() {
     fx.send(information_request(DUID)).expect("a Reply at once");
 }
 
+// Covers OP-05.
 #[test]
-fn op_05_leases_are_scanned_newest_first() {
+fn leases_are_scanned_newest_first() {
     let mut wire = wire();
     wire.limits = Some(v1::Limits {
         leases_per_client: Some(200),
