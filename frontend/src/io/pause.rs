@@ -61,7 +61,9 @@ mod tests {
 
     #[test]
     fn pause_follows_the_rate_until_the_first_reply() {
-        let (mut pause, mut total) = (ReadPause::default(), 0);
+        let mut pause = ReadPause::default();
+        let mut total = 0;
+
         for (ms, datagrams, has_replies, expected_ms) in [
             (99, 100, false, None),
             (100, 0, false, Some(20)),

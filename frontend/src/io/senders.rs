@@ -263,27 +263,32 @@ mod tests {
     use super::*;
     use crate::io::{ReplyPath, SocketConfig};
 
+    // Covers R4.
     #[test]
-    fn r4_queued_round_is_dropped_when_clock_is_suspect() {
+    fn queued_round_is_dropped_when_clock_is_suspect() {
         let config = SocketConfig {
             local: "[::1]:0".parse().unwrap(),
             ..SocketConfig::default()
         };
-        let (socket, stats) = (ServerSocket::open(&config).unwrap(), PacketStats::default());
+        let socket = ServerSocket::open(&config).unwrap();
+        let stats = PacketStats::default();
         let path = ReplyPath {
             destination: socket.local_addr(),
             interface_index: 0,
             source: None,
         };
+
         std::thread::scope(|scope| {
             // The test acts as the worker, to control how long rounds stay queued.
             let (thread, waiting) = sync_channel(2);
-            let (threads, spare) = (vec![thread], vec![Round::new(), Round::new()]);
+            let threads = vec![thread];
+            let spare = vec![Round::new(), Round::new()];
             let mut senders = Senders {
                 threads,
                 spare,
                 ..Senders::start(&socket, &stats, 0, scope).unwrap()
             };
+
             let mut round = Round::new();
             let cancel = SendLimit {
                 before: LocalTime::ZERO,
@@ -295,6 +300,7 @@ mod tests {
                 }
                 senders.send(&mut round, limit, true);
             }
+
             for mut round in waiting.try_iter() {
                 round.send(
                     &socket,
@@ -304,6 +310,7 @@ mod tests {
                 );
             }
         });
+
         let counts = stats.counts();
         assert_eq!((counts.replies_withheld, counts.replies_sent), (1, 2));
     }

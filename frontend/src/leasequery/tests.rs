@@ -24,8 +24,9 @@ fn query(query_type: u8, inside: &[u8]) -> Vec<u8> {
     .concat()
 }
 
+// Covers LQ-01, LQ-03.
 #[test]
-fn lq_01_lq_03_each_type_needs_its_option_and_three_need_tcp() {
+fn each_type_needs_its_option_and_three_need_tcp() {
     let status = |message: &[u8], is_on_tcp| {
         Query::parse(message, is_on_tcp)
             .unwrap()
@@ -70,8 +71,9 @@ fn lq_01_lq_03_each_type_needs_its_option_and_three_need_tcp() {
     );
 }
 
+// Covers LQ-14.
 #[test]
-fn lq_14_changes_are_flushed_when_their_second_ends() {
+fn changes_are_flushed_when_their_second_ends() {
     let mut second = SecondBuffer {
         unix_secs: 5,
         unsent: Vec::new(),

@@ -74,8 +74,9 @@ mod tests {
         fs::write(path, format!("{value}\n")).unwrap();
     }
 
+    // Covers R12.
     #[test]
-    fn r12_copy_of_the_uuid_gives_the_same_identity_as_the_original() {
+    fn copy_of_the_uuid_gives_the_same_identity_as_the_original() {
         let dir = tempfile::tempdir().unwrap();
         let root = dir.path();
         assert_eq!(identify_in(root, None), Hardware::default());
@@ -88,8 +89,9 @@ mod tests {
         assert_eq!(identify_in(root, None), unprivileged);
     }
 
+    // Covers R12.
     #[test]
-    fn r12_only_permanent_addresses_of_devices_count() {
+    fn only_permanent_addresses_of_devices_count() {
         let dir = tempfile::tempdir().unwrap();
         let net = dir.path().join("class/net");
         for (name, assign_type) in [

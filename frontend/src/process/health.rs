@@ -141,8 +141,9 @@ mod tests {
         );
     }
 
+    // Covers FO-206.
     #[test]
-    fn fo_206_carrier_loss_removes_relays() {
+    fn carrier_loss_removes_relays() {
         let interface = |state| InterfaceHealth {
             config: InterfaceConfig {
                 name: "up0".into(),

@@ -248,8 +248,9 @@ fn boot_id() -> std::io::Result<[u8; 16]> {
 mod tests {
     use super::*;
 
+    // Covers R6.
     #[test]
-    fn r6_lock_is_exclusive_and_successor_gets_same_proof() {
+    fn lock_is_exclusive_and_successor_gets_same_proof() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("fe-a.lock");
         let first = HostLock::acquire(&path).unwrap();
@@ -269,8 +270,9 @@ mod tests {
         );
     }
 
+    // Covers R6.
     #[test]
-    fn r6_other_files_and_copies_have_different_lock_ids() {
+    fn other_files_and_copies_have_different_lock_ids() {
         let dir = tempfile::tempdir().unwrap();
         let path = |name: &str| dir.path().join(name);
         let first = HostLock::acquire(&path("a")).unwrap().proof();
@@ -328,8 +330,9 @@ mod tests {
         );
     }
 
+    // Covers R6.
     #[test]
-    fn r6_symlink_in_shared_dir_is_not_followed() {
+    fn symlink_in_shared_dir_is_not_followed() {
         let dir = tempfile::tempdir().unwrap();
         std::os::unix::fs::symlink(dir.path().join("elsewhere"), dir.path().join("lock")).unwrap();
         assert!(HostLock::acquire_in_shared_dir(&dir.path().join("lock")).is_err());

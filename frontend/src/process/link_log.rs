@@ -176,8 +176,9 @@ mod tests {
         }]
     }
 
+    // Covers SEC-02.
     #[test]
-    fn sec_02_crowded_link_is_logged_once_and_again_when_full() {
+    fn crowded_link_is_logged_once_and_again_when_full() {
         let mut log = LinkLog::default();
         let mut lines = 0;
         // A host repeatedly fills and empties the link for an hour.
@@ -196,8 +197,9 @@ mod tests {
         assert_eq!(log.due(at(9003), &lan(100)).len(), 0);
     }
 
+    // Covers SEC-02.
     #[test]
-    fn sec_02_client_at_limit_is_logged_once_per_link() {
+    fn client_at_limit_is_logged_once_per_link() {
         let mut log = LinkLog::default();
         let at_limit = |link| {
             let duid = leasehold_proto::types::Duid::new(&[0, 3, 0, 1, 7]).expect("a DUID");

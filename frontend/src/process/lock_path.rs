@@ -88,8 +88,9 @@ pub(super) fn this_user() -> String {
 mod tests {
     use super::*;
 
+    // Covers R6.
     #[test]
-    fn r6_default_paths_are_unique_and_persistent() {
+    fn default_paths_are_unique_and_persistent() {
         let frontend = FrontendId::new("fe-a").unwrap();
         let unit = |variable: &str| match variable {
             "STATE_DIRECTORY" => Some("/var/lib/leasehold:/var/lib/other".to_owned()),
@@ -112,8 +113,9 @@ mod tests {
         assert_eq!(default_journal_base(&paths[0], &|_| None), paths[0]);
     }
 
+    // Covers R6.
     #[test]
-    fn r6_path_removed_by_systemd_is_reported_with_fix() {
+    fn path_removed_by_systemd_is_reported_with_fix() {
         let unit = |variable: &str| match variable {
             "RUNTIME_DIRECTORY" => Some("/run/leasehold".to_owned()),
             "INVOCATION_ID" => Some("1".to_owned()),

@@ -113,8 +113,9 @@ fn ignored_message(relay: &IgnoredRelay, interface: &str) -> String {
 mod tests {
     use super::*;
 
+    // Covers SV-155, SEC-05.
     #[test]
-    fn sv_155_sec_05_messages_include_relay_interface_and_fix() {
+    fn messages_include_relay_interface_and_fix() {
         let relay = "2001:db8:ff::7".parse().unwrap();
         let link_address = "2001:db8:9::1".parse().unwrap();
         for (reason, remedy) in [

@@ -579,7 +579,8 @@ mod tests {
     fn autonomy_end_is_logged_only_for_configured_pools() {
         let mut network = (*crate::process::tests::store::network()).clone();
         let pool = network.pools[0].id;
-        let (before, now) = (BTreeSet::from([pool, PoolId(77)]), BTreeSet::new());
+        let before = BTreeSet::from([pool, PoolId(77)]);
+        let now = BTreeSet::new();
         assert_eq!(autonomy_ended(&before, &now, Some(&network)), [pool]);
         network.pools.clear();
         assert_eq!(autonomy_ended(&before, &now, Some(&network)), []);

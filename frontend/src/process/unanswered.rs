@@ -125,7 +125,9 @@ mod tests {
 
     #[test]
     fn a_reason_is_reported_while_it_affects_many_messages() {
-        let (mut unanswered, mut counters) = (Unanswered::default(), Counters::default());
+        let mut unanswered = Unanswered::default();
+        let mut counters = Counters::default();
+
         let reported = [
             (0, 0, 0),
             (1, 19, 19),

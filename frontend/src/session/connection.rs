@@ -467,8 +467,9 @@ mod tests {
         })
     }
 
+    // Covers FO-906.
     #[test]
-    fn fo_906_watchdog_detects_stalled_leader_but_not_slow_one() {
+    fn watchdog_detects_stalled_leader_but_not_slow_one() {
         let commits = CommitWatchdog::default();
         let start = Instant::now();
         let at = |secs: u64| start + Duration::from_secs(secs);

@@ -226,8 +226,9 @@ mod tests {
         );
     }
 
+    // Covers FO-304.
     #[test]
-    fn fo_304_redirect_to_unknown_node_requires_authentication() {
+    fn redirect_to_unknown_node_requires_authentication() {
         let mut plain = search(false);
         assert_eq!(next_node(&mut plain).unwrap(), "a:1");
         plain.not_leader(Some("evil:1"));

@@ -10,8 +10,9 @@ use super::super::receive::{DATAGRAM_LEN_MAX, RecvBatch};
 use super::super::socket::SocketError;
 use super::*;
 
+// Covers SV-102.
 #[test]
-fn sv_102_answer_returns_to_source_with_correct_packet_info() {
+fn answer_returns_to_source_with_correct_packet_info() {
     let (handler, seen, _) = echo();
     let server = serve(&loopback_any_port(), handler);
     let client = client(Ipv6Addr::LOCALHOST);
@@ -75,8 +76,9 @@ fn every_datagram_of_many_batches_is_answered_once() {
     );
 }
 
+// Covers SEC-06.
 #[test]
-fn sec_06_an_oversize_datagram_is_dropped_and_counted() {
+fn an_oversize_datagram_is_dropped_and_counted() {
     let (handler, _seen, _) = echo();
     let server = serve(&loopback_any_port(), handler);
     let client = client(Ipv6Addr::LOCALHOST);
@@ -90,8 +92,9 @@ fn sec_06_an_oversize_datagram_is_dropped_and_counted() {
     server.thread.stop().unwrap();
 }
 
+// Covers R4.
 #[test]
-fn r4_replies_past_send_deadline_are_withheld() {
+fn replies_past_send_deadline_are_withheld() {
     let (handler, _seen, may_send) = echo();
     may_send.store(false, Ordering::SeqCst);
     let server = serve(&loopback_any_port(), handler);
@@ -245,7 +248,9 @@ impl PacketHandler for Ticker {
 type Reached = (LocalTime, LocalTime);
 
 fn ticker(deadlines_left: u32) -> (Ticker, Sender<u32>, Receiver<u32>, Receiver<Reached>) {
-    let ((tx, inbox), (outbox, rx), (reached, fired)) = (channel(), channel(), channel());
+    let (tx, inbox) = channel();
+    let (outbox, rx) = channel();
+    let (reached, fired) = channel();
     (
         Ticker {
             inbox,
@@ -385,11 +390,14 @@ fn unicast_socket_allows_monitoring_but_not_multicast() {
         };
         InterfaceMonitor::start(Arc::clone(&socket), vec![interface], Waker::new().unwrap())
     };
-    let (interface, local) = ("lo".to_owned(), socket.local_addr());
+
+    let interface = "lo".to_owned();
+    let local = socket.local_addr();
     assert_eq!(
         start(true).unwrap_err(),
         SocketError::MulticastNeedsAnyAddress { interface, local }
     );
+
     let health = start(false).unwrap().table().health();
     assert!(health[0].can_serve(), "{health:?}");
 }

@@ -96,9 +96,10 @@ fn reply_source_is_request_destination() {
     });
 }
 
+// Covers SV-101.
 #[test]
 #[ignore = "suite: system"]
-fn sv_101_multicast_is_served_only_on_configured_interfaces() {
+fn multicast_is_served_only_on_configured_interfaces() {
     in_namespace(|| {
         veth("server0", "client0");
         veth("server1", "client1");
@@ -298,7 +299,9 @@ fn messages_wait_in_order_for_neighbour_discovery() {
         veth("server0", "client0");
         ip("address add fe80::1/64 dev server0 nodad");
         ip("ntable change name ndisc_cache dev server0 retrans 600000");
-        let (mut resolver, at) = (LinkLayerResolver::open().unwrap(), LocalTime::from_millis);
+
+        let mut resolver = LinkLayerResolver::open().unwrap();
+        let at = LocalTime::from_millis;
         let packet = |host, bytes| Packet {
             bytes,
             source: Ipv6Addr::new(0xfe80, 0, 0, 0, 0, 0, 0, host),
@@ -314,11 +317,13 @@ fn messages_wait_in_order_for_neighbour_discovery() {
                 .map(|message| (message.packet().bytes[0], message.packet().link_layer))
                 .collect::<Vec<_>>()
         };
+
         wait_until("a probe can be sent", || {
             resolver.resolve(at(0), packet(7, &[1])).is_none()
         });
         assert!(resolver.resolve(at(0), packet(8, &[2])).is_none());
         assert_eq!(ready(&mut resolver, 5), []);
+
         ip("neighbour replace fe80::7 dev server0 lladdr 02:02:02:02:02:02");
         assert!(resolver.resolve(at(6), packet(7, &[3])).is_none());
         assert_eq!(
@@ -332,12 +337,14 @@ fn messages_wait_in_order_for_neighbour_discovery() {
                 .link_layer,
             Some([2; 6])
         );
+
         assert!(resolver.resolve(at(12), packet(8, &[5])).is_none());
         assert_eq!(
             ready(&mut resolver, 1500),
             [(2, None)],
             "the Renew is dropped"
         );
+
         assert!(
             (0..2000).any(|_| resolver.resolve(at(2000), packet(8, &[1])).is_some()),
             "the queue is bounded"
@@ -390,9 +397,10 @@ impl PacketHandler for GhostResponder {
     }
 }
 
+// Covers SEC-06.
 #[test]
 #[ignore = "suite: system"]
-fn sec_06_replies_to_spoofed_addresses_do_not_block_real_clients() {
+fn replies_to_spoofed_addresses_do_not_block_real_clients() {
     in_namespace(|| {
         veth("server0", "client0");
         let socket = Arc::new(ServerSocket::open(&any_address()).unwrap());

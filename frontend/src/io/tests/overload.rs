@@ -50,34 +50,40 @@ fn message(kind: u8, number: u32) -> Vec<u8> {
 
 /// Queues all datagrams in the socket, then returns them grouped by the round that handled them.
 fn run_backlog(overload_queue: bool, datagrams: &[Vec<u8>]) -> (Vec<Vec<Vec<u8>>>, PacketCounts) {
-    let ((open, gate), (rounds, rounds_rx)) = (channel(), channel());
+    let (open, gate) = channel();
+    let (rounds, rounds_rx) = channel();
     let handler = Recorder {
         gate,
         gated: true,
         round: Vec::new(),
         rounds,
     };
+
     let socket = Arc::new(ServerSocket::open(&loopback_any_port()).unwrap());
     let table = Arc::new(InterfaceTable::default());
     let waker = Waker::new().unwrap();
     let overload_queue = overload_queue.then(|| ([7; 16], Bounds::default()));
     let server = serve_with(socket, table, waker, handler, overload_queue);
     let client = client(Ipv6Addr::LOCALHOST);
+
     // The tick after the first datagram blocks on the gate.
     client.send_to(b"first", server.address).unwrap();
     assert_eq!(
         rounds_rx.recv_timeout(TIMEOUT).unwrap(),
         [b"first".to_vec()]
     );
+
     for bytes in datagrams {
         assert_eq!(client.send_to(bytes, server.address).unwrap(), bytes.len());
     }
     open.send(()).unwrap();
+
     let sent = datagrams.len() as u64 + 1;
     wait_until("each datagram is handled, or superseded", || {
         let counts = server.stats.counts();
         counts.datagrams_handled + counts.datagrams_superseded == sent
     });
+
     server.thread.stop().unwrap();
     (rounds_rx.try_iter().collect(), server.stats.counts())
 }
@@ -91,8 +97,9 @@ fn three_classes(each: u32) -> Vec<Vec<u8>> {
         .collect()
 }
 
+// Covers SEC-01.
 #[test]
-fn sec_01_overload_backlog_is_handled_by_priority_in_bounded_rounds() {
+fn overload_backlog_is_handled_by_priority_in_bounded_rounds() {
     const EACH: u32 = 150;
     let datagrams = three_classes(EACH);
     let (rounds, counts) = run_backlog(true, &datagrams);
@@ -136,16 +143,18 @@ fn sec_01_overload_backlog_is_handled_by_priority_in_bounded_rounds() {
     );
 }
 
+// Covers SEC-01.
 #[test]
-fn sec_01_overload_without_queue_keeps_arrival_order() {
+fn overload_without_queue_keeps_arrival_order() {
     let datagrams = three_classes(100);
     let (rounds, counts) = run_backlog(false, &datagrams);
     assert_eq!(rounds.concat(), datagrams);
     assert_eq!(counts.datagrams_queued, 0);
 }
 
+// Covers SEC-01.
 #[test]
-fn sec_01_overload_copies_of_one_message_are_handled_once() {
+fn overload_copies_of_one_message_are_handled_once() {
     let mut datagrams = three_classes(80);
     let distinct = datagrams.len();
     datagrams.extend(three_classes(80));

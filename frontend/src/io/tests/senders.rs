@@ -75,8 +75,9 @@ fn workers_send_each_reply_once_before_stop() {
     );
 }
 
+// Covers R4.
 #[test]
-fn r4_no_thread_sends_after_deadline_or_machine_pause() {
+fn no_thread_sends_after_deadline_or_machine_pause() {
     let now = ClockPair::sample();
     let before_a_pause = ClockPair {
         wall: now.wall - Duration::from_secs(5),

@@ -73,8 +73,9 @@ async fn lease_is_assigned_and_reported_before_clean_shutdown() {
     );
 }
 
+// Covers FO-904.
 #[tokio::test(flavor = "multi_thread", worker_threads = 3)]
-async fn fo_904_serves_during_store_outage_and_reports_later() {
+async fn serves_during_store_outage_and_reports_later() {
     let store = ScriptedStore::start().await;
     let address = store.address.clone();
     let running = start(&address);
@@ -131,8 +132,9 @@ async fn unknown_session_is_replaced() {
     until_serving(&running).await;
 }
 
+// Covers FO-906.
 #[tokio::test(flavor = "multi_thread", worker_threads = 3)]
-async fn fo_906_broken_connection_loses_no_update() {
+async fn broken_connection_loses_no_update() {
     let mut store = ScriptedStore::start().await;
     let running = start(&store.address);
     until_serving(&running).await;
@@ -157,8 +159,9 @@ async fn fo_906_broken_connection_loses_no_update() {
     );
 }
 
+// Covers R4.
 #[tokio::test(flavor = "multi_thread", worker_threads = 3)]
-async fn r4_a_session_past_its_deadline_is_followed_by_a_new_one() {
+async fn a_session_past_its_deadline_is_followed_by_a_new_one() {
     let mut store = ScriptedStore::start().await;
     let running = start(&store.address);
     until_serving(&running).await;
@@ -187,8 +190,9 @@ async fn r4_a_session_past_its_deadline_is_followed_by_a_new_one() {
     until_serving(&running).await;
 }
 
+// Covers R6.
 #[tokio::test(flavor = "multi_thread", worker_threads = 3)]
-async fn r6_a_superseded_frontend_renews_and_takes_no_new_client() {
+async fn a_superseded_frontend_renews_and_takes_no_new_client() {
     let store = ScriptedStore::start().await;
     let running = start(&store.address);
     until_serving(&running).await;

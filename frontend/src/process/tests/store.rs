@@ -70,8 +70,10 @@ impl ScriptedStore {
     pub(super) fn start_with(mut store: FakeStore, ledger: Ledger) -> Self {
         let (received_tx, received) = mpsc::unbounded_channel();
         let (emit, mut commands) = mpsc::unbounded_channel();
-        let (address, extends) = (store.address.clone(), Arc::clone(&ledger.extends));
+        let address = store.address.clone();
+        let extends = Arc::clone(&ledger.extends);
         let ledger = Arc::new(Mutex::new(ledger));
+
         let shared = Arc::clone(&ledger);
         let task = tokio::spawn(async move {
             while let Some(call) = store.next_call().await {
@@ -82,6 +84,7 @@ impl ScriptedStore {
                     .await;
             }
         });
+
         Self {
             address,
             extends,
@@ -162,14 +165,13 @@ impl Ledger {
                 }
             };
             let Some(message) = message else { return };
+
             match &message {
                 ToStore::Hello(hello)
                     if hello.resume_epoch != Epoch::NONE && hello.resume_epoch != self.epoch =>
                 {
-                    let (reason, detail) = (
-                        RefusalReason::UnknownSession,
-                        "never heard of it".to_owned(),
-                    );
+                    let reason = RefusalReason::UnknownSession;
+                    let detail = "never heard of it".to_owned();
                     call.send(FromStore::Refused(Refused {
                         reason,
                         detail,
@@ -220,7 +222,8 @@ impl Ledger {
                 | ToStore::Denied(_)
                 | ToStore::JournalBatch(_) => {}
                 ToStore::FetchClient { link, duid } => {
-                    let (link, duid) = (*link, duid.clone());
+                    let link = *link;
+                    let duid = duid.clone();
                     call.send(FromStore::ClientLeases {
                         link,
                         duid,
@@ -230,6 +233,7 @@ impl Ledger {
                     .await;
                 }
             }
+
             // The test may have stopped listening.
             let _ = received_tx.send(message);
         }

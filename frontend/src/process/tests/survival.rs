@@ -40,8 +40,9 @@ async fn budget(what: &str, path: &Path, condition: impl Fn(&BudgetView) -> bool
     .await
 }
 
+// Covers FO-904.
 #[tokio::test(flavor = "multi_thread", worker_threads = 3)]
-async fn fo_904_socket_reports_outage_new_leases_and_recovery() {
+async fn socket_reports_outage_new_leases_and_recovery() {
     let store = ScriptedStore::start().await;
     let address = store.address.clone();
     let path = socket("survival");

@@ -15,17 +15,17 @@ fn not_leader(leader: Option<&str>) -> FromStore {
 
 #[tokio::test]
 async fn follows_redirect_to_leader() {
-    let (mut follower, mut other, mut leader) = (
-        FakeStore::start().await,
-        FakeStore::start().await,
-        FakeStore::start().await,
-    );
+    let mut follower = FakeStore::start().await;
+    let mut other = FakeStore::start().await;
+    let mut leader = FakeStore::start().await;
     let addresses = [&follower, &other, &leader].map(|store| store.address.clone());
     let mut session = start_session(&addresses);
+
     let _sender = session.sender().await;
     let refusal = not_leader(Some(&leader.address));
     follower.call().await.send(refusal.clone()).await;
     assert_eq!(session.until_disconnected().await, [refusal]);
+
     open(&mut session, &mut leader, 7).await;
     let connected = SessionState::Connected {
         address: leader.address.clone(),
@@ -35,10 +35,13 @@ async fn follows_redirect_to_leader() {
     assert!(other.is_quiet(), "the redirect skips other nodes");
 }
 
+// Covers FO-304.
 #[tokio::test]
-async fn fo_304_plaintext_redirect_to_unknown_node_is_ignored() {
-    let (mut follower, mut stranger) = (FakeStore::start().await, FakeStore::start().await);
+async fn plaintext_redirect_to_unknown_node_is_ignored() {
+    let mut follower = FakeStore::start().await;
+    let mut stranger = FakeStore::start().await;
     let mut session = start_session(&[follower.address.clone()]);
+
     for _ in 0..3 {
         let _sender = session.sender().await;
         follower

@@ -24,15 +24,20 @@ fn batch(sequence: u64) -> ToStore {
     }))
 }
 
+// Covers FO-906.
 #[tokio::test]
-async fn fo_906_batch_can_be_resent_to_next_node_after_leader_fails() {
-    let (mut first, mut second) = (FakeStore::start().await, FakeStore::start().await);
+async fn batch_can_be_resent_to_next_node_after_leader_fails() {
+    let mut first = FakeStore::start().await;
+    let mut second = FakeStore::start().await;
     let mut session = start_session(&[first.address.clone(), second.address.clone()]);
+
     let (sender, mut call) = open(&mut session, &mut first, 1).await;
     sender.send(batch(1)).unwrap();
     assert_eq!(call.recv().await, Some(batch(1)));
+
     call.fail().await;
     session.until_disconnected().await;
+
     let (sender, mut call) = open(&mut session, &mut second, 1).await;
     sender.send(batch(1)).unwrap();
     assert_eq!(call.recv().await, Some(batch(1)));
@@ -54,9 +59,11 @@ async fn old_messages_do_not_reach_new_connection() {
 
 #[tokio::test]
 async fn silent_store_times_out() {
-    let (mut silent, mut other) = (FakeStore::start().await, FakeStore::start().await);
+    let mut silent = FakeStore::start().await;
+    let mut other = FakeStore::start().await;
     let mut session = start_session(&[silent.address.clone(), other.address.clone()]);
     let (_sender, mut call) = open(&mut session, &mut silent, 1).await;
+
     // The connection is up and answers keepalives. Only the silence of the session shows that the node is dead.
     assert!(session.until_disconnected().await.is_empty());
     call.drain().await;
@@ -79,9 +86,11 @@ async fn invalid_message_closes_connection() {
 
 #[tokio::test]
 async fn local_close_reconnects_to_same_node() {
-    let (mut store, mut other) = (FakeStore::start().await, FakeStore::start().await);
+    let mut store = FakeStore::start().await;
+    let mut other = FakeStore::start().await;
     let mut session = start_session(&[store.address.clone(), other.address.clone()]);
     let (sender, mut call) = open(&mut session, &mut store, 1).await;
+
     drop(sender);
     assert!(session.until_disconnected().await.is_empty());
     call.drain().await;
@@ -91,8 +100,10 @@ async fn local_close_reconnects_to_same_node() {
 
 #[tokio::test]
 async fn unknown_session_is_reopened_on_same_node() {
-    let (mut store, mut other) = (FakeStore::start().await, FakeStore::start().await);
+    let mut store = FakeStore::start().await;
+    let mut other = FakeStore::start().await;
     let mut session = start_session(&[store.address.clone(), other.address.clone()]);
+
     let sender = session.sender().await;
     sender.send(hello()).unwrap();
     let refusal = FromStore::Refused(Refused {
@@ -106,6 +117,7 @@ async fn unknown_session_is_reopened_on_same_node() {
         [refusal],
         "the engine must see it, to say hello for a new session"
     );
+
     open(&mut session, &mut store, 2).await;
     assert!(other.is_quiet());
 }

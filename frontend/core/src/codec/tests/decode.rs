@@ -54,8 +54,9 @@ fn decodes_all_solicit_fields() {
     );
 }
 
+// Covers SV-106.
 #[test]
-fn sv_106_duid_is_opaque_and_3_to_130_bytes() {
+fn duid_is_opaque_and_3_to_130_bytes() {
     for (len, valid) in [
         (0, false),
         (2, false),
@@ -80,8 +81,9 @@ fn sv_106_duid_is_opaque_and_3_to_130_bytes() {
     }
 }
 
+// Covers SV-107.
 #[test]
-fn sv_107_one_iaid_may_name_an_ia_na_and_an_ia_pd() {
+fn one_iaid_may_name_an_ia_na_and_an_ia_pd() {
     let bytes = message_of(
         msg::SOLICIT,
         &[ia(IaKind::Na, 5, &[]), ia(IaKind::Pd, 5, &[])],
@@ -90,8 +92,9 @@ fn sv_107_one_iaid_may_name_an_ia_na_and_an_ia_pd() {
     assert_eq!((message.ias.len(), message.repeated_iaids), (2, 0));
 }
 
+// Covers SV-108.
 #[test]
-fn sv_108_unknown_options_are_ignored_and_unknown_messages_dropped() {
+fn unknown_options_are_ignored_and_unknown_messages_dropped() {
     let bytes = message_of(
         msg::SOLICIT,
         &[
@@ -114,8 +117,9 @@ fn sv_108_unknown_options_are_ignored_and_unknown_messages_dropped() {
     }
 }
 
+// Covers SV-109.
 #[test]
-fn sv_109_first_instance_of_a_singleton_counts() {
+fn first_instance_of_a_singleton_counts() {
     let other: &[u8] = &[9, 9, 9, 9];
     let bytes = message_of(
         msg::SOLICIT,
@@ -139,8 +143,9 @@ fn sv_109_first_instance_of_a_singleton_counts() {
     assert_eq!(message.repeated_options, 4, "vendor classes may repeat");
 }
 
+// Covers SV-110.
 #[test]
-fn sv_110_first_ia_of_an_iaid_counts() {
+fn first_ia_of_an_iaid_counts() {
     let bytes = message_of(
         msg::SOLICIT,
         &[
@@ -158,8 +163,9 @@ fn sv_110_first_ia_of_an_iaid_counts() {
     assert_eq!(message.repeated_iaids, 1);
 }
 
+// Covers SV-111.
 #[test]
-fn sv_111_truncated_known_option_drops_message() {
+fn truncated_known_option_drops_message() {
     let whole = rich_solicit();
     let boundaries: Vec<usize> = {
         let message = decode_direct(&whole);
@@ -190,8 +196,9 @@ fn sv_111_truncated_known_option_drops_message() {
 
 /// dhcpcd 10.0.2 sends up to three bytes after its last option. Later versions send about twenty bytes of stale
 /// memory.
+// Covers SV-111.
 #[test]
-fn sv_111_trailing_garbage_is_ignored() {
+fn trailing_garbage_is_ignored() {
     let valid = message_of(
         msg::REQUEST,
         &[tlv(opt::CLIENT_ID, CLIENT_DUID), ia(IaKind::Na, 7, &[])],
@@ -235,8 +242,9 @@ fn length_is_legal(code: u16, len: usize) -> bool {
     }
 }
 
+// Covers SV-111.
 #[test]
-fn sv_111_every_option_with_every_length_up_to_140() {
+fn options_are_accepted_only_with_a_legal_length() {
     for code in 0..=150u16 {
         for len in 0..=140usize {
             let bytes = message_of(msg::SOLICIT, &[tlv(code, &vec![0; len])]);
@@ -249,8 +257,9 @@ fn sv_111_every_option_with_every_length_up_to_140() {
     }
 }
 
+// Covers SV-111.
 #[test]
-fn sv_111_lease_options_too_short_or_running_past_their_ia() {
+fn lease_option_too_short_or_running_past_its_ia_drops_message() {
     for len in 0..24 {
         let bytes = message_of(
             msg::SOLICIT,
@@ -279,8 +288,9 @@ fn sv_111_lease_options_too_short_or_running_past_their_ia() {
     assert_eq!(discard_reason(&bytes), Discard::TruncatedOption);
 }
 
+// Covers PD-02.
 #[test]
-fn pd_02_prefix_length_is_at_most_128_and_host_bits_are_cleared() {
+fn prefix_length_is_at_most_128_and_host_bits_are_cleared() {
     for len_bits in 0..=u8::MAX {
         let bytes = message_of(
             msg::SOLICIT,
@@ -301,8 +311,9 @@ fn pd_02_prefix_length_is_at_most_128_and_host_bits_are_cleared() {
     }
 }
 
+// Covers OP-01.
 #[test]
-fn op_01_misplaced_options_are_skipped() {
+fn misplaced_options_are_skipped() {
     let bytes = message_of(
         msg::REQUEST,
         &[
@@ -328,8 +339,9 @@ fn op_01_misplaced_options_are_skipped() {
     );
 }
 
+// Covers V-01.
 #[test]
-fn v_01_ia_ta_and_server_unicast_are_ignored_whatever_they_hold() {
+fn ia_ta_and_server_unicast_are_ignored_whatever_they_hold() {
     let bytes = message_of(
         msg::INFORMATION_REQUEST,
         &[
@@ -343,8 +355,9 @@ fn v_01_ia_ta_and_server_unicast_are_ignored_whatever_they_hold() {
     assert_eq!(validate(&message), Ok(()));
 }
 
+// Covers SEC-06.
 #[test]
-fn sec_06_option_limit_includes_nested_options() {
+fn option_limit_includes_nested_options() {
     let many = |count: u16| vec![tlv(0xfff0, &[]); usize::from(count)];
     assert!(decode(&message_of(msg::SOLICIT, &many(OPTIONS_MAX))).is_ok());
     assert_eq!(
@@ -356,8 +369,9 @@ fn sec_06_option_limit_includes_nested_options() {
 }
 
 /// User Class, Vendor Class and architectures, well formed and malformed in each way.
+// Covers SV-108.
 #[test]
-fn sv_108_malformed_optional_options_count_as_absent() {
+fn malformed_optional_options_count_as_absent() {
     let with_option = |code, data: &[u8]| {
         message_of(
             msg::SOLICIT,
@@ -416,8 +430,9 @@ fn sv_108_malformed_optional_options_count_as_absent() {
     }
 }
 
+// Covers SEC-06.
 #[test]
-fn sec_06_class_items_are_bounded() {
+fn class_items_are_bounded() {
     let items = |count: usize| {
         let data = [b"\0\x02ab".as_slice(), &vec![0; 2 * (count - 1)]].concat();
         decode_direct(&message_of(msg::SOLICIT, &[tlv(opt::USER_CLASS, &data)]))
@@ -427,8 +442,9 @@ fn sec_06_class_items_are_bounded() {
     assert!(!items(ITEMS_MAX + 1));
 }
 
+// Covers SEC-06.
 #[test]
-fn sec_06_ias_and_code_lists_are_bounded() {
+fn ias_and_code_lists_are_bounded() {
     let ias = |count: u32| {
         (0..count)
             .map(|iaid| ia(IaKind::Na, iaid, &[]))
@@ -451,8 +467,9 @@ fn sec_06_ias_and_code_lists_are_bounded() {
     assert_eq!(discard_reason(&vec![1; 65_536]), Discard::OversizedDatagram);
 }
 
+// Covers SEC-06.
 #[test]
-fn sec_06_a_bomb_of_nested_ias_is_read_without_recursion() {
+fn a_bomb_of_nested_ias_is_read_without_recursion() {
     // 65 KB of IA_NA in IA_NA: overflows the stack of decoders that recurse.
     let mut bomb = Vec::new();
     while bomb.len() + 16 + 4 <= 65_535 {
@@ -467,7 +484,7 @@ fn sec_06_a_bomb_of_nested_ias_is_read_without_recursion() {
 }
 
 #[test]
-fn validation_table_of_requirements_3_2() {
+fn each_message_type_requires_or_forbids_identifiers_and_ias() {
     for kind in MessageKind::ALL {
         for client_id in [false, true] {
             for server_id in [None, Some(SERVER_DUID)] {

@@ -99,6 +99,7 @@ fn content() -> impl Strategy<Value = Content> {
 fn dhcproto_encode(content: &Content) -> Vec<u8> {
     let mut message = Message::new_with_id(MessageType::from(content.kind), content.xid);
     let options = message.opts_mut();
+
     options.extend_with(content.client_id.clone().map(DhcpOption::ClientId));
     options.extend_with(content.server_id.clone().map(DhcpOption::ServerId));
     options.extend_with(content.elapsed.map(DhcpOption::ElapsedTime));
@@ -113,6 +114,7 @@ fn dhcproto_encode(content: &Content) -> Vec<u8> {
             opts: codes.iter().copied().map(OptionCode::from).collect(),
         })
     }));
+
     options.extend_with(content.na.iter().map(|(id, leases)| {
         let opts = leases.iter().map(|&(bits, preferred_life, valid_life)| {
             let opts = DhcpOptions::new();
@@ -130,11 +132,13 @@ fn dhcproto_encode(content: &Content) -> Vec<u8> {
             opts: opts.collect(),
         })
     }));
+
     options.extend_with(content.pd.iter().map(|(id, leases)| {
         let opts = leases
             .iter()
             .map(|&(bits, prefix_len, preferred_lifetime, valid_lifetime)| {
-                let (prefix_ip, opts) = (bits.into(), DhcpOptions::new());
+                let prefix_ip = bits.into();
+                let opts = DhcpOptions::new();
                 DhcpOption::IAPrefix(IAPrefix {
                     preferred_lifetime,
                     valid_lifetime,
@@ -150,6 +154,7 @@ fn dhcproto_encode(content: &Content) -> Vec<u8> {
             opts: opts.collect(),
         })
     }));
+
     message.to_vec().unwrap()
 }
 

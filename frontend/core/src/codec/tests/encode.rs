@@ -51,8 +51,9 @@ fn nested_options_get_their_lengths_when_they_end() {
     assert_eq!(bytes, expected);
 }
 
+// Covers PD-02.
 #[test]
-fn pd_02_prefix_is_written_without_host_bits_and_never_longer_than_128() {
+fn prefix_is_written_without_host_bits_and_never_longer_than_128() {
     let bytes = options_of(|w| w.ia_prefix(u128::MAX, 59, TIMES));
     assert_eq!(bytes[..4], [0, 26, 0, 25]);
     assert_eq!(bytes[12], 59);

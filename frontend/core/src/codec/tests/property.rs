@@ -101,18 +101,21 @@ fn likely_message() -> impl Strategy<Value = Vec<u8>> {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 2_000, failure_persistence: None, ..ProptestConfig::default() })]
 
+    // Covers SV-111.
     #[test]
-    fn sv_111_arbitrary_bytes_never_panic(bytes in prop::collection::vec(any::<u8>(), 0..600)) {
+    fn arbitrary_bytes_never_panic(bytes in prop::collection::vec(any::<u8>(), 0..600)) {
         exercise(&bytes);
     }
 
+    // Covers SV-111.
     #[test]
-    fn sv_111_likely_messages_never_panic(bytes in likely_message()) {
+    fn likely_messages_never_panic(bytes in likely_message()) {
         exercise(&bytes);
     }
 
+    // Covers SV-111.
     #[test]
-    fn sv_111_mutated_valid_messages_never_panic(
+    fn mutated_valid_messages_never_panic(
         relayed in any::<bool>(),
         changes in prop::collection::vec((any::<prop::sample::Index>(), any::<u8>()), 1..8),
         cut in any::<prop::sample::Index>(),
@@ -133,8 +136,9 @@ proptest! {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 40, failure_persistence: None, ..ProptestConfig::default() })]
 
+    // Covers SEC-06.
     #[test]
-    fn sec_06_datagrams_of_64_kib_stay_within_bounds(
+    fn datagrams_of_64_kib_stay_within_bounds(
         kind in 1u8..14,
         unit in prop::collection::vec(any::<u8>(), 0..20),
         code in 0u16..150,
@@ -145,8 +149,9 @@ proptest! {
     }
 }
 
+// Covers SEC-06.
 #[test]
-fn sec_06_relay_bomb_of_64_kib_hits_depth_limit() {
+fn relay_bomb_of_64_kib_hits_depth_limit() {
     let mut bytes = rich_solicit();
     let mut level = 0u8;
     while bytes.len() + 38 <= 65_535 {
@@ -160,8 +165,9 @@ fn sec_06_relay_bomb_of_64_kib_hits_depth_limit() {
     );
 }
 
+// Covers SV-111.
 #[test]
-fn sv_111_every_single_byte_of_a_rich_message_set_to_every_value() {
+fn changing_any_byte_of_a_rich_message_never_panics() {
     for whole in [rich_solicit(), rich_relayed(&rich_solicit())] {
         for at in 0..whole.len() {
             let mut bytes = whole.clone();

@@ -25,8 +25,9 @@ fn answer(chain: &RelayChain<'_>, inner: &[u8]) -> Vec<u8> {
     out
 }
 
+// Covers SV-175.
 #[test]
-fn sv_175_zero_to_forty_levels_are_unwrapped_up_to_the_bound() {
+fn zero_to_forty_levels_are_unwrapped_up_to_the_bound() {
     let solicit = rich_solicit();
     for levels in 0..=40u8 {
         let bytes = nest(levels, &solicit);
@@ -49,8 +50,9 @@ fn sv_175_zero_to_forty_levels_are_unwrapped_up_to_the_bound() {
     }
 }
 
+// Covers SV-171.
 #[test]
-fn sv_171_relay_reply_mirrors_every_level() {
+fn relay_reply_mirrors_every_level() {
     for levels in 1..=32u8 {
         let bytes = nest(levels, &rich_solicit());
         let chain = relayed(&bytes);
@@ -64,8 +66,9 @@ fn sv_171_relay_reply_mirrors_every_level() {
     }
 }
 
+// Covers SV-171.
 #[test]
-fn sv_171_relay_reply_bytes_of_one_level() {
+fn relay_reply_of_one_level_has_the_expected_bytes() {
     let bytes = forward(
         relay_header(3),
         &[tlv(opt::INTERFACE_ID, b"if")],
@@ -78,21 +81,25 @@ fn sv_171_relay_reply_bytes_of_one_level() {
     assert_eq!(answer(&relayed(&bytes), &[7, 1, 2, 3]), expected);
 }
 
+// Covers SV-172, SV-173.
 #[test]
-fn sv_172_sv_173_interface_id_and_source_port_are_copied_at_each_level_that_had_them() {
+fn interface_id_and_source_port_are_copied_at_each_level_that_had_them() {
     let bytes = rich_relayed(&rich_solicit());
     let chain = relayed(&bytes);
     let reply = answer(&chain, b"x");
     let unwrapped = unwrap_relay_reply(&reply).unwrap();
-    let (outer, inner) = (unwrapped.levels[0].options, unwrapped.levels[1].options);
+
+    let outer = unwrapped.levels[0].options;
+    let inner = unwrapped.levels[1].options;
     assert_eq!(outer.first(opt::INTERFACE_ID), Some(&b"up"[..]));
     assert_eq!(inner.first(opt::INTERFACE_ID), Some(&b"eth0"[..]));
     assert_eq!(outer.first(opt::RELAY_SOURCE_PORT), Some(&[0, 0][..]));
     assert_eq!(inner.first(opt::RELAY_SOURCE_PORT), None);
 }
 
+// Covers SV-174.
 #[test]
-fn sv_174_echo_request_copies_options_without_duplicates() {
+fn echo_request_copies_options_without_duplicates() {
     let bytes = rich_relayed(&rich_solicit());
     let chain = relayed(&bytes);
     let reply = answer(&chain, b"x");
@@ -114,8 +121,9 @@ fn sv_174_echo_request_copies_options_without_duplicates() {
     );
 }
 
+// Covers SV-152.
 #[test]
-fn sv_152_innermost_nonzero_link_address_wins() {
+fn innermost_nonzero_link_address_wins() {
     let zero = |hop_count| RelayHeader {
         link_address: Ipv6Addr::UNSPECIFIED,
         ..relay_header(hop_count)
@@ -133,8 +141,9 @@ fn sv_152_innermost_nonzero_link_address_wins() {
     assert_eq!(relayed(&forward(zero(0), &[], &solicit)).link_level(), None);
 }
 
+// Covers SV-156.
 #[test]
-fn sv_156_client_link_layer_address_is_read_at_the_innermost_level_only() {
+fn client_link_layer_address_is_read_at_the_innermost_level_only() {
     let address = tlv(opt::CLIENT_LINKLAYER_ADDR, &[0, 1, 2, 3, 4, 5, 6, 7]);
     let inner = forward(relay_header(0), &[], &rich_solicit());
     assert_eq!(
@@ -148,8 +157,9 @@ fn sv_156_client_link_layer_address_is_read_at_the_innermost_level_only() {
     );
 }
 
+// Covers SV-157.
 #[test]
-fn sv_157_relay_identifiers_are_kept_per_level() {
+fn relay_identifiers_are_kept_per_level() {
     let bytes = rich_relayed(&rich_solicit());
     let chain = relayed(&bytes);
     assert_eq!(chain.innermost().remote_id, Some(&[0, 0, 0, 9, 7][..]));
@@ -162,8 +172,9 @@ fn sv_157_relay_identifiers_are_kept_per_level() {
     assert_eq!(chain.payload(), rich_solicit());
 }
 
+// Covers SV-103.
 #[test]
-fn sv_103_reply_port_follows_the_outermost_level() {
+fn reply_port_follows_the_outermost_level() {
     let bytes = rich_relayed(&rich_solicit());
     assert_eq!(relayed(&bytes).reply_port(40_000), 40_000);
     let inner = forward(
@@ -176,8 +187,9 @@ fn sv_103_reply_port_follows_the_outermost_level() {
     assert_eq!(relayed(&bytes).reply_port(40_000), 547);
 }
 
+// Covers SV-109.
 #[test]
-fn sv_109_first_of_repeated_relay_options_counts() {
+fn first_of_repeated_relay_options_counts() {
     let level = [
         tlv(opt::INTERFACE_ID, b"a"),
         tlv(opt::INTERFACE_ID, b"b"),
@@ -193,8 +205,9 @@ fn sv_109_first_of_repeated_relay_options_counts() {
     assert_eq!(chain.repeated_options(), 3);
 }
 
+// Covers SV-111.
 #[test]
-fn sv_111_relay_options_of_wrong_length() {
+fn relay_option_of_wrong_length_drops_message() {
     for (code, good) in [
         (
             opt::RELAY_SOURCE_PORT,
@@ -227,8 +240,9 @@ fn sv_111_relay_options_of_wrong_length() {
     }
 }
 
+// Covers SV-108.
 #[test]
-fn sv_108_malformed_client_identifying_options_count_as_absent() {
+fn malformed_client_identifying_options_count_as_absent() {
     let level = [
         tlv(opt::REMOTE_ID, &[0, 0, 9]),
         tlv(opt::REMOTE_ID, &[0, 0, 0, 9, 1]),
@@ -263,8 +277,9 @@ fn relay_forward_without_client_message_is_dropped() {
     );
 }
 
+// Covers SV-111.
 #[test]
-fn sv_111_truncation_of_a_relayed_message_at_every_byte_is_an_error() {
+fn truncation_of_a_relayed_message_at_every_byte_is_an_error() {
     let whole = rich_relayed(&rich_solicit());
     for len in 0..whole.len() {
         let outcome = decode(&whole[..len]).map(|_| ());
@@ -273,8 +288,9 @@ fn sv_111_truncation_of_a_relayed_message_at_every_byte_is_an_error() {
     assert!(decode(&whole).is_ok());
 }
 
+// Covers SV-113.
 #[test]
-fn sv_113_relay_levels_count_against_the_limit() {
+fn relay_levels_count_against_the_limit() {
     let bytes = nest(9, &rich_solicit());
     let chain = relayed(&bytes);
     let exact = 9 * 38 + 100;

@@ -110,8 +110,9 @@ fn malformed_server_messages_are_errors() {
     );
 }
 
+// Covers SV-111.
 #[test]
-fn sv_111_truncation_of_a_reply_at_every_byte_never_panics() {
+fn truncation_of_a_reply_at_every_byte_never_panics() {
     let whole = rich_reply();
     for len in 0..whole.len() {
         let _ = ServerMessage::decode(&whole[..len]);

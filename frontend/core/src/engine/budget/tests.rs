@@ -64,8 +64,9 @@ fn pools_after(hours: u32, free: u64) -> Vec<PoolBudget> {
     )]
 }
 
+// Covers FO-904.
 #[test]
-fn fo_904_summary_shows_time_left_and_lowest_reserve() {
+fn summary_shows_time_left_and_lowest_reserve() {
     let mut busy = pool(2, "homes", 30, HOUR * 4);
     busy.rate = LeaseRate {
         leases: 60,
@@ -87,8 +88,9 @@ fn fo_904_summary_shows_time_left_and_lowest_reserve() {
     );
 }
 
+// Covers FO-904.
 #[test]
-fn fo_904_summary_is_hypothetical_while_store_is_reachable() {
+fn summary_is_hypothetical_while_store_is_reachable() {
     let budget = budget(1000, None, vec![pool(1, "lan", 100, Duration::MAX)]);
     assert_eq!(
         budget.summary(),
@@ -98,8 +100,9 @@ fn fo_904_summary_is_hypothetical_while_store_is_reachable() {
     assert_eq!(budget.unreachable_for(), None);
 }
 
+// Covers FO-911.
 #[test]
-fn fo_911_summary_explains_expired_autonomy() {
+fn summary_explains_expired_autonomy() {
     let mut budget = budget(
         100_000,
         Some(10_000),
@@ -140,8 +143,9 @@ fn summary_explains_how_to_undrain() {
     assert!(!text.contains("exhausted"), "{text}");
 }
 
+// Covers FO-904.
 #[test]
-fn fo_904_summary_shows_store_was_never_reached() {
+fn summary_shows_store_was_never_reached() {
     let mut budget = budget(70, Some(10), vec![]);
     budget.store = StoreReachability::Unreachable {
         since: at(10),
@@ -163,8 +167,9 @@ fn fo_904_summary_shows_store_was_never_reached() {
     );
 }
 
+// Covers FO-904.
 #[test]
-fn fo_904_pool_summary_is_truncated() {
+fn pool_summary_is_truncated() {
     let pools = (0..1000).map(|n| pool(n, "p", 50, HOUR)).collect();
     let text = budget(10, Some(1), pools).pool_summary();
     assert!(
@@ -173,8 +178,9 @@ fn fo_904_pool_summary_is_truncated() {
     );
 }
 
+// Covers FO-904.
 #[test]
-fn fo_904_outage_is_reported_at_start_every_minute_and_at_end() {
+fn outage_is_reported_at_start_every_minute_and_at_end() {
     let mut notices = Notices::default();
     let mut reported = Vec::new();
     for second in 0..400 {
@@ -234,8 +240,9 @@ fn recovery_between_polls_is_reported() {
     );
 }
 
+// Covers FO-904.
 #[test]
-fn fo_904_each_autonomy_threshold_is_reported_once() {
+fn each_autonomy_threshold_is_reported_once() {
     let mut notices = Notices::default();
     let mut reported = Vec::new();
     for hour in 0..30 {
@@ -258,8 +265,9 @@ fn fo_904_each_autonomy_threshold_is_reported_once() {
     );
 }
 
+// Covers FO-904.
 #[test]
-fn fo_904_free_slot_thresholds_and_exhaustion_are_reported() {
+fn free_slot_thresholds_and_exhaustion_are_reported() {
     let mut notices = Notices::default();
     assert_eq!(
         notices.poll(&budget(10, Some(0), pools_after(0, 26))),
@@ -277,11 +285,14 @@ fn fo_904_free_slot_thresholds_and_exhaustion_are_reported() {
     assert_eq!(reported, [(25, 24), (5, 4), (0, 0)]);
 }
 
+// Covers FO-904.
 #[test]
-fn fo_904_only_lowest_crossed_threshold_is_reported() {
+fn only_lowest_crossed_threshold_is_reported() {
     let mut notices = Notices::default();
     notices.poll(&budget(10, Some(0), pools_after(0, 90)));
-    let (pool, left) = ("lan".to_owned(), Duration::ZERO);
+
+    let pool = "lan".to_owned();
+    let left = Duration::ZERO;
     assert_eq!(
         notices.poll(&budget(11, Some(0), pools_after(24, 0))),
         [

@@ -180,7 +180,9 @@ mod tests {
 
     /// The file after each of three appends.
     fn versions() -> Vec<Vec<u8>> {
-        let (mut versions, mut file, mut tail) = (Vec::new(), Vec::new(), Tail::default());
+        let mut versions = Vec::new();
+        let mut file = Vec::new();
+        let mut tail = Tail::default();
         for body in [&b"first"[..], b"", b"the third record"] {
             let mut write = Vec::new();
             push_record(&mut write, Tag::Lease, |out| out.extend(body));
@@ -192,8 +194,9 @@ mod tests {
         versions
     }
 
+    // Covers R12.
     #[test]
-    fn r12_truncated_or_damaged_file_is_refused() {
+    fn truncated_or_damaged_file_is_refused() {
         let file = versions().pop().unwrap();
         assert_eq!(
             parse(&[&file[..], b"left from a longer file"].concat())
@@ -212,8 +215,9 @@ mod tests {
         }
     }
 
+    // Covers R12.
     #[test]
-    fn r12_marker_is_found_in_its_version_and_later_ones() {
+    fn marker_is_found_in_its_version_and_later_ones() {
         let versions = versions();
         for (written, file) in versions.iter().enumerate() {
             for (read, other) in versions.iter().enumerate() {
@@ -223,10 +227,12 @@ mod tests {
         }
     }
 
+    // Covers R12.
     #[test]
-    fn r12_torn_append_never_leaves_the_old_end_valid() {
+    fn torn_append_never_leaves_the_old_end_valid() {
         for pair in versions().windows(2) {
-            let (old, new) = (&pair[0], &pair[1]);
+            let old = &pair[0];
+            let new = &pair[1];
             for written in old.len() - 4..new.len() {
                 let torn = [&new[..written], old.get(written..).unwrap_or_default()].concat();
                 assert!(parse(&torn).is_none(), "{written} bytes");

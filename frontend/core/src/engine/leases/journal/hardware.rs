@@ -66,8 +66,9 @@ mod tests {
         }
     }
 
+    // Covers R12.
     #[test]
-    fn r12_every_recorded_part_of_the_identity_must_match() {
+    fn every_recorded_part_of_the_identity_must_match() {
         let machine = hardware("1", &["a", "b"]);
         assert!(is_same_machine(&machine, &hardware("1", &["b", "c"])));
         assert!(!is_same_machine(&machine, &hardware("2", &["a", "b"])));

@@ -101,7 +101,9 @@ mod tests {
 
     #[test]
     fn ungranted_range_is_not_retried_immediately() {
-        let (mut hinted, at) = (HintedRanges::default(), LocalTime::from_millis);
+        let mut hinted = HintedRanges::default();
+        let at = LocalTime::from_millis;
+
         assert!(hinted.request(at(0), 7, 256) && hinted.request(at(1), 7, 256));
         assert_eq!(hinted.take_due(at(1)), BTreeSet::from([7]));
         assert!(hinted.request(at(2), 7, 256), "the request is in flight");
@@ -109,6 +111,7 @@ mod tests {
             hinted.request(at(2), 8, 256) && hinted.take_due(at(2)).is_empty(),
             "one batch at a time"
         );
+
         hinted.on_response();
         assert!(!hinted.request(at(3), 7, 256));
         assert_eq!(hinted.take_due(at(3)), BTreeSet::from([8]));
@@ -117,11 +120,14 @@ mod tests {
 
     #[test]
     fn hints_cannot_claim_whole_pool() {
-        let (mut hinted, at) = (HintedRanges::default(), LocalTime::from_millis(100_000));
+        let mut hinted = HintedRanges::default();
+        let at = LocalTime::from_millis(100_000);
+
         let requested = (0..4096)
             .filter(|range_index| hinted.request(at, *range_index, 4096))
             .count();
         assert!(requested <= BUDGET as usize + 1, "{requested}");
+
         hinted.on_lease();
         assert!(
             hinted.request(at, 5000, 4096)

@@ -265,10 +265,16 @@ mod tests {
         /// A client has seven records on average, so it often becomes large and small again.
         #[test]
         fn agrees_with_a_list(steps in vec((0..56_usize, 0..2_u32, 0..2_u8, 0..3_u32, select(STATES)), 600)) {
-            let (mut slab, mut clients, mut model) = (Slab::new(), Clients::default(), Vec::new());
+            let mut slab = Slab::new();
+            let mut clients = Clients::default();
+            let mut model = Vec::new();
+
             for (position, link, duid, iaid, state) in steps {
-                let (link, kind, iaid) = (LinkId(link), IaKind::Na, Iaid(iaid));
+                let link = LinkId(link);
+                let kind = IaKind::Na;
+                let iaid = Iaid(iaid);
                 let key = BindingKey { link, duid: Duid::from_ethernet([duid; 6]), kind, iaid };
+
                 if position < model.len() {
                     let at = model.remove(position);
                     clients.remove(&slab.remove(at).unwrap(), at, HASH);
@@ -282,12 +288,14 @@ mod tests {
                     clients.recount(record, before, HASH);
                 }
 
-                let (mut counts, mut expected) = (None::<LeaseCounts>, <[Found; 3]>::default());
+                let mut counts = None::<LeaseCounts>;
+                let mut expected = <[Found; 3]>::default();
                 for &at in &model {
                     let record = slab.get(at).unwrap();
                     if (record.binding.link, &record.binding.duid) == (link, &key.duid) {
                         counts.get_or_insert_default().count(record.category());
-                        let (is_held, is_ia) = (record.state != LeaseState::Free, record.binding == key);
+                        let is_held = record.state != LeaseState::Free;
+                        let is_ia = record.binding == key;
                         if is_held {
                             expected[0].push(at);
                         }
@@ -296,6 +304,7 @@ mod tests {
                         }
                     }
                 }
+
                 let client = ClientRef::of(&key, HASH);
                 let subsets = [Subset::Held, Subset::HeldBy(kind, iaid), Subset::FreedBy(kind, iaid)];
                 assert_eq!(subsets.map(|subset| clients.find(&slab, client, subset)), expected);

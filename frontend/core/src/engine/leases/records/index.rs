@@ -188,7 +188,9 @@ mod tests {
             steps in vec((any::<usize>(), 0..150_u32), 400),
         ) {
             tags.extend([0, u32::MAX - 1, u32::MAX]);
-            let (mut index, mut model) = (Index::default(), Vec::<(u64, u32)>::new());
+            let mut index = Index::default();
+            let mut model = Vec::<(u64, u32)>::new();
+
             for (tag, at) in steps {
                 let hash = u64::from(tags[tag % tags.len()]) << 32;
                 if let Some(known) = model.iter().position(|entry| entry.1 == at) {
@@ -198,6 +200,7 @@ mod tests {
                     index.insert(hash, at);
                     model.push((hash, at));
                 }
+
                 let expected = model.iter().rev().filter(|entry| entry.0 == hash).map(|entry| entry.1);
                 assert!(index.candidates(hash).eq(expected));
             }

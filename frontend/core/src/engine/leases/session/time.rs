@@ -215,25 +215,30 @@ mod tests {
 
     #[test]
     fn cluster_time_is_bounded_by_the_tightest_proof() {
-        let (timing, at) = (Timing::default(), LocalTime::from_millis);
+        let timing = Timing::default();
+        let at = LocalTime::from_millis;
         let mut time = SessionTime::default();
         assert_eq!(time.now_at_most(at(0), &timing), None);
+
         time.tighten_bound(ClusterTime::from_millis(5000), at(1000), at(3000), &timing);
         assert_eq!(
             time.now_at_most(at(3000), &timing),
             Some(ClusterTime::from_millis(7002))
         );
+
         // A slow response gives a looser bound.
         time.tighten_bound(ClusterTime::from_millis(9000), at(1000), at(3000), &timing);
         assert_eq!(
             time.now_at_most(at(3000), &timing),
             Some(ClusterTime::from_millis(7002))
         );
+
         time.tighten_bound(ClusterTime::from_millis(6900), at(3000), at(3000), &timing);
         assert_eq!(
             time.now_at_most(at(3000), &timing),
             Some(ClusterTime::from_millis(6900))
         );
+
         // Fractions of a millisecond round up.
         let later = LocalTime::from_nanos(3_000_000_001);
         assert_eq!(

@@ -23,8 +23,9 @@ fn adopt(fx: &mut Fixture, client: u8, prefix: Prefix) -> bool {
     )
 }
 
+// Covers R7.
 #[test]
-fn r7_adopts_only_unrecorded_leases_in_other_sessions_ranges() {
+fn adopts_only_unrecorded_leases_in_other_sessions_ranges() {
     let mut fx = fixture();
     let older_self = fx.range(POOL, 2, Epoch(99), false);
     fx.entry(vec![StoreEvent::Range(older_self)]);
@@ -39,8 +40,9 @@ fn r7_adopts_only_unrecorded_leases_in_other_sessions_ranges() {
     assert!(!adopt(&mut fx, 3, prefix), "another kind");
 }
 
+// Covers R7.
 #[test]
-fn r7_pending_adoption_requests_mclt_and_has_no_record() {
+fn pending_adoption_requests_mclt_and_has_no_record() {
     let mut fx = fixture();
     assert!(adopt(&mut fx, 1, address(16)));
     assert!(adopt(&mut fx, 1, address(16)), "already pending");
@@ -66,8 +68,9 @@ fn r7_pending_adoption_requests_mclt_and_has_no_record() {
     }));
 }
 
+// Covers R7.
 #[test]
-fn r7_refused_adoption_leaves_no_state() {
+fn refused_adoption_leaves_no_state() {
     let mut fx = fixture();
     assert!(adopt(&mut fx, 1, address(16)));
     fx.drain();
@@ -79,8 +82,9 @@ fn r7_refused_adoption_leaves_no_state() {
     assert_eq!((status.adopted, status.adoptions_in_flight), (0, 0));
 }
 
+// Covers R7.
 #[test]
-fn r7_queued_adoption_is_dropped_if_record_arrives() {
+fn queued_adoption_is_dropped_if_record_arrives() {
     let mut fx = fixture();
     assert!(adopt(&mut fx, 1, address(16)));
     let partners = fx.record(address(16), 9, LeaseState::Active, ClusterTime::ZERO);
@@ -89,8 +93,9 @@ fn r7_queued_adoption_is_dropped_if_record_arrives() {
     assert_eq!(fx.leases.status(fx.now()).adoptions_in_flight, 0);
 }
 
+// Covers R7.
 #[test]
-fn r7_adoption_does_not_overwrite_streamed_record() {
+fn adoption_does_not_overwrite_streamed_record() {
     let mut fx = fixture();
     assert!(adopt(&mut fx, 1, address(16)));
     fx.drain();
@@ -108,8 +113,9 @@ fn r7_adoption_does_not_overwrite_streamed_record() {
     assert_eq!(fx.extend(1, address(16)), None);
 }
 
+// Covers R7.
 #[test]
-fn r7_session_end_and_shutdown_drop_adoptions() {
+fn session_end_and_shutdown_drop_adoptions() {
     let mut fx = fixture();
     assert!(adopt(&mut fx, 1, address(16)));
     fx.drain();
@@ -125,8 +131,9 @@ fn r7_session_end_and_shutdown_drop_adoptions() {
     assert!(fx.drain().iter().all(|batch| batch.updates.is_empty()));
 }
 
+// Covers R7.
 #[test]
-fn r7_resent_adoption_is_identical_and_settles_once() {
+fn resent_adoption_is_identical_and_settles_once() {
     let mut fx = fixture();
     assert!(adopt(&mut fx, 1, address(16)));
     let sent = fx.drain().remove(0);

@@ -48,6 +48,7 @@ fn ready(allocator: v1::Allocator) -> Fixture {
 fn run(fx: &mut Fixture, steps: &[Step], in_order: bool) {
     let mut model: BTreeMap<Prefix, ModelSlot> = BTreeMap::new();
     let all = || (0..16).map(address);
+
     for step in steps {
         match *step {
             Step::Advance => {
@@ -68,10 +69,8 @@ fn run(fx: &mut Fixture, steps: &[Step], in_order: bool) {
             }
             Step::Regrant => {
                 fx.settle();
-                let (revoked, regranted) = (
-                    fx.range(POOL, 0, PARTNER, false),
-                    fx.range(POOL, 0, ME, false),
-                );
+                let revoked = fx.range(POOL, 0, PARTNER, false);
+                let regranted = fx.range(POOL, 0, ME, false);
                 fx.entry(vec![StoreEvent::Range(revoked)]);
                 fx.entry(vec![StoreEvent::Range(regranted)]);
                 fx.settle();
@@ -80,8 +79,10 @@ fn run(fx: &mut Fixture, steps: &[Step], in_order: bool) {
                 if model.values().any(|slot| *slot == ModelSlot::Held(client)) {
                     continue;
                 }
+
                 fx.settle();
                 fx.leases.start_batch(fx.now());
+
                 let is_kept = |prefix: &Prefix| match model.get(prefix) {
                     Some(ModelSlot::Freed(at, _)) => fx.ms < at + u64::from(AFFINITY_SECS) * 1000,
                     _ => false,
@@ -97,6 +98,7 @@ fn run(fx: &mut Fixture, steps: &[Step], in_order: bool) {
                     .find(|of| !of.is_empty())
                     .unwrap_or_default();
                 let is_new = !all().any(|p| is_own(&p));
+
                 let key = binding(client, IaKind::Na);
                 let offered = fx
                     .leases
@@ -109,6 +111,7 @@ fn run(fx: &mut Fixture, steps: &[Step], in_order: bool) {
                     .ok();
                 let assigned = fx.create(client).ok();
                 assert_eq!(offered, assigned, "SV-303");
+
                 match assigned {
                     Some(assigned) => {
                         assert!(

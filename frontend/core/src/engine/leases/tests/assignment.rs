@@ -5,8 +5,9 @@ use smallvec::SmallVec;
 
 const T1: u64 = HOUR / 2;
 
+// Covers R1.
 #[test]
-fn r1_assigns_only_from_granted_ranges() {
+fn assigns_only_from_granted_ranges() {
     let mut fx = Fixture::ready();
     for client in 0..16 {
         let assigned = fx.create(client).unwrap();
@@ -30,16 +31,18 @@ fn r1_assigns_only_from_granted_ranges() {
     assert_eq!(outside, Err(NoLease::Unavailable));
 }
 
+// Covers R1.
 #[test]
-fn r1_clients_get_distinct_addresses() {
+fn clients_get_distinct_addresses() {
     let mut fx = Fixture::ready();
     let assigned: std::collections::BTreeSet<Prefix> =
         (0..16).map(|c| fx.create(c).unwrap().prefix).collect();
     assert_eq!(assigned.len(), 16);
 }
 
+// Covers FO-402, FO-403.
 #[test]
-fn fo_402_403_lifetime_is_mclt_until_acknowledged() {
+fn lifetime_is_mclt_until_acknowledged() {
     let mut fx = Fixture::ready();
     let first = fx.create(1).unwrap();
     assert_eq!(first.valid, Lifetime::from_wire(3600));
@@ -57,8 +60,9 @@ fn fo_402_403_lifetime_is_mclt_until_acknowledged() {
     assert!(full.preferred <= full.valid);
 }
 
+// Covers FO-402.
 #[test]
-fn fo_402_promise_never_exceeds_acked_until_plus_mclt() {
+fn promise_never_exceeds_acked_until_plus_mclt() {
     let mut fx = Fixture::ready();
     let prefix = fx.create(1).unwrap().prefix;
     let mut extended = 0;
@@ -80,8 +84,9 @@ fn fo_402_promise_never_exceeds_acked_until_plus_mclt() {
     assert!(extended >= 20, "only {extended} extensions were checked");
 }
 
+// Covers FO-406.
 #[test]
-fn fo_406_only_update_outcome_advances_acked_until() {
+fn only_update_outcome_advances_acked_until() {
     let mut fx = Fixture::ready();
     let prefix = fx.create(1).unwrap().prefix;
     let sent = fx.drain();
@@ -93,8 +98,9 @@ fn fo_406_only_update_outcome_advances_acked_until() {
     );
 }
 
+// Covers FO-409.
 #[test]
-fn fo_409_lifetimes_shrink_toward_mclt_while_disconnected() {
+fn lifetimes_shrink_toward_mclt_while_disconnected() {
     let mut fx = Fixture::ready();
     let prefix = fx.create(1).unwrap().prefix;
     fx.settle();
@@ -110,8 +116,9 @@ fn fo_409_lifetimes_shrink_toward_mclt_while_disconnected() {
     assert!(last < 2 * DAY_SECS && last > 3600);
 }
 
+// Covers FO-410.
 #[test]
-fn fo_410_infinity_only_after_infinity_was_acknowledged() {
+fn infinity_only_after_infinity_was_acknowledged() {
     let mut fx = Fixture::ready();
     let infinite = network_with(|wire| {
         wire.version = 2;
@@ -129,8 +136,9 @@ fn fo_410_infinity_only_after_infinity_was_acknowledged() {
     );
 }
 
+// Covers FO-411, SV-303.
 #[test]
-fn fo_411_sv_303_an_offer_shows_what_the_request_gets_and_records_nothing() {
+fn an_offer_shows_what_the_request_gets_and_records_nothing() {
     let mut fx = Fixture::ready();
     let key = binding(1, IaKind::Na);
     let before = fx.leases.status(fx.now());
@@ -177,8 +185,9 @@ fn fo_411_sv_303_an_offer_shows_what_the_request_gets_and_records_nothing() {
     );
 }
 
+// Covers R5.
 #[test]
-fn r5_a_lease_of_the_partner_is_extended_for_its_client_only() {
+fn a_lease_of_the_partner_is_extended_for_its_client_only() {
     let mut fx = Fixture::ready();
     let acked = fx.cluster().after_lifetime(Lifetime::from_wire(DAY_SECS));
     let record = fx.record(address(200), 9, LeaseState::Active, acked);
@@ -194,8 +203,9 @@ fn r5_a_lease_of_the_partner_is_extended_for_its_client_only() {
     );
 }
 
+// Covers R2.
 #[test]
-fn r2_released_address_is_reassigned_only_once_freed() {
+fn released_address_is_reassigned_only_once_freed() {
     let mut fx = Fixture::ready();
     let assigned: Vec<Prefix> = (0..16).map(|c| fx.create(c).unwrap().prefix).collect();
     fx.settle();
@@ -219,8 +229,9 @@ fn r2_released_address_is_reassigned_only_once_freed() {
     assert_eq!(fx.create(99).unwrap().prefix, assigned[3]);
 }
 
+// Covers R2.
 #[test]
-fn r2_new_assignment_starts_unacknowledged() {
+fn new_assignment_starts_unacknowledged() {
     let mut fx = Fixture::ready();
     let prefix = fx.create(1).unwrap().prefix;
     fx.settle();
@@ -260,8 +271,9 @@ fn a_client_gets_its_last_address_again() {
     assert_eq!(fx.create(1).unwrap().prefix, address(11));
 }
 
+// Covers FO-509.
 #[test]
-fn fo_509_decline_quarantines_and_is_reported_after_promise() {
+fn decline_quarantines_and_is_reported_after_promise() {
     let mut fx = Fixture::ready();
     let prefix = fx.create(1).unwrap().prefix;
     let key = binding(1, IaKind::Na);
@@ -277,8 +289,9 @@ fn fo_509_decline_quarantines_and_is_reported_after_promise() {
     assert_eq!(kinds, [Promise, Decline]);
 }
 
+// Covers R9.
 #[test]
-fn r9_unused_leases_are_released() {
+fn unused_leases_are_released() {
     let mut fx = Fixture::ready();
     let mine = fx.create(1).unwrap().prefix;
     let other = fx.record(address(200), 1, LeaseState::Active, ClusterTime::ZERO);
@@ -296,8 +309,9 @@ fn r9_unused_leases_are_released() {
     );
 }
 
+// Covers SEC-02.
 #[test]
-fn sec_02_a_client_holds_a_bounded_number_of_leases() {
+fn a_client_holds_a_bounded_number_of_leases() {
     let mut fx = Fixture::ready();
     let assign = |fx: &mut Fixture, iaid| {
         let key = BindingKey {
@@ -327,14 +341,17 @@ fn sec_02_a_client_holds_a_bounded_number_of_leases() {
     );
 }
 
+// Covers SEC-02.
 #[test]
-fn sec_02_ended_leases_have_separate_higher_limit() {
+fn ended_leases_have_separate_higher_limit() {
     let mut fx = Fixture::ready();
     for range_index in 1..6 {
         fx.grant(POOL, range_index, true);
     }
+
     // The client repeatedly requests and releases, and nothing is freed.
-    let (mut cycles, mut last) = (0, None);
+    let mut cycles = 0;
+    let mut last = None;
     while let Ok(assigned) = fx.create(1) {
         last = Some(assigned.prefix);
         assert!(fx.release(1, assigned.prefix));
@@ -343,6 +360,7 @@ fn sec_02_ended_leases_have_separate_higher_limit() {
     }
     assert_eq!((cycles, fx.create(1)), (64, Err(NoLease::TooMany)));
     assert!(fx.create(2).is_ok());
+
     // A freed lease does not count, whatever states came before.
     let last = last.unwrap();
     for state in [
@@ -358,8 +376,9 @@ fn sec_02_ended_leases_have_separate_higher_limit() {
     assert!(fx.create(1).is_ok());
 }
 
+// Covers FO-101.
 #[test]
-fn fo_101_other_relationships_pools_are_not_used() {
+fn other_relationships_pools_are_not_used() {
     let mut fx = Fixture::ready();
     let key = binding(1, IaKind::Na);
     assert_eq!(
@@ -388,8 +407,9 @@ fn fo_101_other_relationships_pools_are_not_used() {
     );
 }
 
+// Covers SV-210.
 #[test]
-fn sv_210_unextended_lease_has_remaining_lifetime() {
+fn unextended_lease_has_remaining_lifetime() {
     let mut fx = Fixture::ready();
     let prefix = fx.create(1).unwrap().prefix;
     fx.ms += 600_000;

@@ -26,8 +26,9 @@ fn autonomy_left(fx: &Fixture) -> std::time::Duration {
         .autonomy_left
 }
 
+// Covers R4.
 #[test]
-fn r4_deadline_counts_from_before_the_request() {
+fn deadline_counts_from_before_the_request() {
     let mut fx = Fixture::ready();
     fx.ms += 60_000;
     let sent_at = fx.ms;
@@ -38,8 +39,9 @@ fn r4_deadline_counts_from_before_the_request() {
     assert_eq!(autonomy_left(&fx).as_millis(), u128::from(HOUR));
 }
 
+// Covers R4.
 #[test]
-fn r4_resend_keeps_first_send_time() {
+fn resend_keeps_first_send_time() {
     let mut fx = Fixture::ready();
     fx.ms += 60_000;
     let first = fx.drain().remove(0);
@@ -56,8 +58,9 @@ fn r4_resend_keeps_first_send_time() {
     assert_eq!(autonomy_left(&fx).as_millis(), u128::from(HOUR));
 }
 
+// Covers R4.
 #[test]
-fn r4_past_deadline_only_acknowledged_time_is_promised() {
+fn past_deadline_only_acknowledged_time_is_promised() {
     let mut fx = Fixture::ready();
     let prefix = delegate(&mut fx);
     fx.settle();
@@ -109,8 +112,9 @@ impl Fixture {
     }
 }
 
+// Covers R4.
 #[test]
-fn r4_nothing_is_promised_before_the_store_extended_the_session() {
+fn nothing_is_promised_before_the_store_extended_the_session() {
     let mut fx = Fixture::new();
     fx.welcome(ME, false, 0);
     fx.load_done(&[], &[]);
@@ -123,8 +127,9 @@ fn r4_nothing_is_promised_before_the_store_extended_the_session() {
     assert_eq!(fx.create(1), Err(NoLease::Unavailable));
 }
 
+// Covers R4.
 #[test]
-fn r4_replies_computed_too_long_ago_or_past_the_deadline_are_not_sent() {
+fn replies_computed_too_long_ago_or_past_the_deadline_are_not_sent() {
     let mut fx = Fixture::ready();
     assert!(fx.now() >= fx.leases.session().send_before());
     fx.leases.start_batch(fx.now());
@@ -145,8 +150,9 @@ fn r4_replies_computed_too_long_ago_or_past_the_deadline_are_not_sent() {
     assert!(fx.now() < fx.leases.session().send_before());
 }
 
+// Covers R4.
 #[test]
-fn r4_the_session_is_extended_by_empty_batches() {
+fn the_session_is_extended_by_empty_batches() {
     let mut fx = Fixture::ready();
     fx.ms += 9_000;
     assert!(fx.drain().is_empty());
@@ -158,7 +164,7 @@ fn r4_the_session_is_extended_by_empty_batches() {
 }
 
 #[test]
-fn design_4_after_a_clock_jump_nothing_is_promised_until_the_store_answers_a_later_batch() {
+fn after_a_clock_jump_nothing_is_promised_until_the_store_answers_a_later_batch() {
     let mut fx = Fixture::ready();
     let prefix = fx.create(1).unwrap().prefix;
     fx.leases.start_batch(fx.now());
@@ -177,7 +183,7 @@ fn design_4_after_a_clock_jump_nothing_is_promised_until_the_store_answers_a_lat
 
 /// A hypervisor suspends the machine, and none of its clocks advances.
 #[test]
-fn design_4_store_timestamp_reveals_undetected_pause() {
+fn store_timestamp_reveals_undetected_pause() {
     let mut fx = Fixture::ready();
     let prefix = fx.create(1).unwrap().prefix;
     let batch = fx.drain().remove(0);
@@ -197,8 +203,9 @@ fn design_4_store_timestamp_reveals_undetected_pause() {
     assert!(fx.extend(1, prefix).is_some());
 }
 
+// Covers R6.
 #[test]
-fn r6_superseded_session_only_extends() {
+fn superseded_session_only_extends() {
     let mut fx = Fixture::ready();
     let prefix = fx.create(1).unwrap().prefix;
     fx.settle();
@@ -214,8 +221,9 @@ fn r6_superseded_session_only_extends() {
     assert_eq!(batches[0].updates.len(), 1);
 }
 
+// Covers R6.
 #[test]
-fn r6_superseded_session_sends_keepalives() {
+fn superseded_session_sends_keepalives() {
     let mut fx = Fixture::ready();
     fx.entry(vec![StoreEvent::Superseded {
         by: Epoch(101),
@@ -226,8 +234,9 @@ fn r6_superseded_session_sends_keepalives() {
     assert_eq!(fx.drain().len(), 1);
 }
 
+// Covers FO-914.
 #[test]
-fn fo_914_lapsed_session_is_flushed_then_replaced() {
+fn lapsed_session_is_flushed_then_replaced() {
     let mut fx = Fixture::ready();
     fx.create(1).unwrap();
     fx.drain();
@@ -247,8 +256,9 @@ fn fo_914_lapsed_session_is_flushed_then_replaced() {
     assert_eq!(fx.hellos.last().unwrap().resume_epoch, Epoch::NONE);
 }
 
+// Covers R4.
 #[test]
-fn r4_raising_autonomy_does_not_revive_expired_deadline() {
+fn raising_autonomy_does_not_revive_expired_deadline() {
     let mut fx = Fixture::ready();
     let prefix = delegate(&mut fx);
     fx.settle();
@@ -295,8 +305,9 @@ fn lapsed_session() -> (Fixture, Prefix) {
     (fx, prefix)
 }
 
+// Covers FO-914.
 #[test]
-fn fo_914_lapsed_session_promises_nothing_while_reopening() {
+fn lapsed_session_promises_nothing_while_reopening() {
     let (mut fx, prefix) = lapsed_session();
     fx.ms += 600;
     assert!(
@@ -307,15 +318,17 @@ fn fo_914_lapsed_session_promises_nothing_while_reopening() {
     assert_eq!(fx.hellos.last().unwrap().resume_epoch, Epoch::NONE);
 }
 
+// Covers FO-914.
 #[test]
-fn fo_914_lapsed_session_extends_if_store_is_unreachable() {
+fn lapsed_session_extends_if_store_is_unreachable() {
     let (mut fx, prefix) = lapsed_session();
     fx.ms += 2001;
     assert!(fx.extend(1, prefix).is_some());
 }
 
+// Covers SV-210.
 #[test]
-fn sv_210_stopping_session_does_not_answer_renewals() {
+fn stopping_session_does_not_answer_renewals() {
     let mut fx = Fixture::ready();
     let prefix = fx.create(1).unwrap().prefix;
     fx.settle();
@@ -328,22 +341,23 @@ fn sv_210_stopping_session_does_not_answer_renewals() {
     );
 }
 
+// Covers R4.
 #[test]
-fn r4_imported_lease_is_not_confirmed_beyond_full_expiry() {
+fn imported_lease_is_not_confirmed_beyond_full_expiry() {
     let mut fx = Fixture::ready();
     let mut imported = fx.record(address(200), 1, LeaseState::Active, fx.cluster());
-    (imported.preferred, imported.valid) = (
-        Lifetime::from_wire(180 * 86_400),
-        Lifetime::from_wire(365 * 86_400),
-    );
+    imported.preferred = Lifetime::from_wire(180 * 86_400);
+    imported.valid = Lifetime::from_wire(365 * 86_400);
     imported.valid_until = fx.cluster().after_lifetime(imported.valid);
     fx.lease(&imported);
+
     fx.disconnect();
     let autonomy = fx.leases.own_network().pool(POOL).unwrap().autonomy;
     fx.ms += u64::try_from(autonomy.as_millis()).unwrap();
     let left = fx.remaining(1, address(200)).unwrap();
     assert!(left.valid.to_wire() <= 3600, "at most the MCLT");
     assert_eq!(left.preferred, left.valid, "not deprecated");
+
     fx.ms += HOUR;
     assert_eq!(
         fx.remaining(1, address(200)),
@@ -352,8 +366,9 @@ fn r4_imported_lease_is_not_confirmed_beyond_full_expiry() {
     );
 }
 
+// Covers R4.
 #[test]
-fn r4_imported_lease_of_a_removed_pool_is_not_confirmed_without_the_store() {
+fn imported_lease_of_a_removed_pool_is_not_confirmed_without_the_store() {
     let mut fx = Fixture::ready();
     let mut imported = fx.record(address(200), 1, LeaseState::Active, fx.cluster());
     imported.valid_until = fx

@@ -37,8 +37,9 @@ fn acknowledged_left(fx: &Fixture, pool: PoolId) -> Duration {
     pool_budget(fx, pool).known.unwrap().acknowledged_left
 }
 
+// Covers FO-904.
 #[test]
-fn fo_904_budget_predicts_new_clients_served_without_store() {
+fn budget_predicts_new_clients_served_without_store() {
     let mut fx = Fixture::ready();
     fx.create(200).unwrap();
     fx.settle();
@@ -70,15 +71,18 @@ fn fo_904_budget_predicts_new_clients_served_without_store() {
     assert_eq!(budget(&fx).unreported_leases, 15);
 }
 
+// Covers FO-904.
 #[test]
-fn fo_904_autonomy_counts_down_per_pool() {
+fn autonomy_counts_down_per_pool() {
     let mut fx = Fixture::ready();
     fx.disconnect();
-    let (small, prefixes) = (pool_budget(&fx, POOL), pool_budget(&fx, PREFIXES));
+    let small = pool_budget(&fx, POOL);
+    let prefixes = pool_budget(&fx, PREFIXES);
     assert_eq!(
         (small.autonomy.as_secs(), prefixes.autonomy.as_secs()),
         (24 * 3600, 3600)
     );
+
     fx.ms += HOUR / 2;
     let half = Duration::from_millis(HOUR / 2);
     assert_eq!(
@@ -90,6 +94,7 @@ fn fo_904_autonomy_counts_down_per_pool() {
         prefixes.autonomy_left - half
     );
     assert!(pool_budget(&fx, PREFIXES).new_leases > 0);
+
     // The budget reaches zero exactly when autonomy ends.
     fx.ms += u64::try_from(pool_budget(&fx, PREFIXES).autonomy_left.as_millis()).unwrap();
     let key = binding(9, IaKind::Pd);
@@ -108,8 +113,9 @@ fn fo_904_autonomy_counts_down_per_pool() {
     assert!(past.slots_free > 0 && pool_budget(&fx, POOL).new_leases > 0);
 }
 
+// Covers FO-911.
 #[test]
-fn fo_911_budget_bounds_extensions_past_autonomy() {
+fn budget_bounds_extensions_past_autonomy() {
     let mut fx = Fixture::ready();
     let prefix = fx.create(1).unwrap().prefix;
     fx.settle();
@@ -139,17 +145,20 @@ fn fo_911_budget_bounds_extensions_past_autonomy() {
     assert_eq!(fx.extend(1, prefix), None);
 }
 
+// Covers FO-409.
 #[test]
-fn fo_409_outage_freezes_acked_until_and_shrinks_lifetimes() {
+fn outage_freezes_acked_until_and_shrinks_lifetimes() {
     let mut fx = Fixture::ready();
     let prefix = fx.create(1).unwrap().prefix;
     fx.settle();
     fx.extend(1, prefix).unwrap();
     fx.settle();
     full_scan(&mut fx);
+
     fx.disconnect();
     let acked = fx.known(1, prefix).acked_until;
-    let (mclt, desired) = (Duration::from_secs(3600), Duration::from_secs(2 * 86_400));
+    let mclt = Duration::from_secs(3600);
+    let desired = Duration::from_secs(2 * 86_400);
     let mut last = Duration::MAX;
     for _ in 0..20 {
         fx.ms += HOUR;
@@ -162,6 +171,7 @@ fn fo_409_outage_freezes_acked_until_and_shrinks_lifetimes() {
         assert!(lifetime <= last);
         last = lifetime;
     }
+
     // 60 hours were acknowledged: T1 (12) and the desired lifetime (48). After 20 hours, 40 of them and the MCLT are
     // left.
     assert!(
@@ -170,8 +180,9 @@ fn fo_409_outage_freezes_acked_until_and_shrinks_lifetimes() {
     );
 }
 
+// Covers R6.
 #[test]
-fn r6_a_superseded_session_has_no_budget_for_new_clients() {
+fn a_superseded_session_has_no_budget_for_new_clients() {
     let mut fx = Fixture::ready();
     assert!(pool_budget(&fx, POOL).new_leases > 0);
     fx.entry(vec![StoreEvent::Superseded {

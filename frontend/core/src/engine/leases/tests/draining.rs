@@ -18,8 +18,9 @@ fn last_heartbeat(fx: &Fixture) -> Option<bool> {
     })
 }
 
+// Covers FO-913.
 #[test]
-fn fo_913_draining_frontend_only_renews_and_reports_not_serving() {
+fn draining_frontend_only_renews_and_reports_not_serving() {
     let mut fx = Fixture::ready();
     let prefix = fx.create(1).unwrap().prefix;
     fx.settle();
@@ -39,8 +40,9 @@ fn fo_913_draining_frontend_only_renews_and_reports_not_serving() {
     );
 }
 
+// Covers FO-606.
 #[test]
-fn fo_606_draining_frontend_returns_each_range_once_synced() {
+fn draining_frontend_returns_each_range_once_synced() {
     let mut fx = Fixture::ready();
     fx.create(1).unwrap();
     fx.drain();

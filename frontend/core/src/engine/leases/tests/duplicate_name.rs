@@ -19,8 +19,9 @@ fn supersede(fx: &mut Fixture) {
     fx.notifications.clear();
 }
 
+// Covers FO-914.
 #[test]
-fn fo_914_name_is_reclaimed_after_successor_ends_and_all_is_reported() {
+fn name_is_reclaimed_after_successor_ends_and_all_is_reported() {
     let mut fx = Fixture::ready();
     let held = fx.create(1).unwrap().prefix;
     fx.settle();
@@ -58,8 +59,9 @@ fn fo_914_name_is_reclaimed_after_successor_ends_and_all_is_reported() {
     assert!(fx.create(2).is_ok(), "new clients are served again");
 }
 
+// Covers R6.
 #[test]
-fn r6_new_successor_restarts_reclaim_delay() {
+fn new_successor_restarts_reclaim_delay() {
     let mut fx = Fixture::ready();
     supersede(&mut fx);
     for ended in [true, false, true] {
@@ -71,8 +73,9 @@ fn r6_new_successor_restarts_reclaim_delay() {
     assert!(fx.notifications.contains(&Notification::SessionOver));
 }
 
+// Covers R6.
 #[test]
-fn r6_disconnect_with_unreported_updates_keeps_session_superseded() {
+fn disconnect_with_unreported_updates_keeps_session_superseded() {
     let mut fx = Fixture::ready();
     supersede(&mut fx);
     answer_heartbeat(&mut fx, true, 0);

@@ -49,8 +49,9 @@ fn a_lost_update_is_found() {
     *fx.leases.table_mut().dirty_mut() = queue;
 }
 
+// Covers R1.
 #[test]
-fn r1_a_usable_range_of_another_session_is_found() {
+fn a_usable_range_of_another_session_is_found() {
     let fx = Fixture::ready();
     assert_eq!(
         check_all(fx.leases.table(), PARTNER),

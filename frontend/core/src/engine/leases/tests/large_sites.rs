@@ -45,7 +45,9 @@ fn requested(batch: &SessionBatch) -> usize {
 /// Answers batches without granting anything, until every pool has asked once. Returns the number of batches.
 fn batches_until_all_have_asked(pools: u32) -> usize {
     let mut fx = site(pools);
-    let (mut asked, mut batches) = (BTreeSet::new(), 0);
+    let mut asked = BTreeSet::new();
+    let mut batches = 0;
+
     while asked.len() < pools as usize {
         fx.drain();
         let in_flight: usize = fx.batches.iter().map(|batch| requested(batch)).sum();
@@ -63,10 +65,8 @@ fn batches_until_all_have_asked(pools: u32) -> usize {
 
 #[test]
 fn ranges_are_requested_in_bounded_batches() {
-    let (small, large) = (
-        batches_until_all_have_asked(800),
-        batches_until_all_have_asked(8000),
-    );
+    let small = batches_until_all_have_asked(800);
+    let large = batches_until_all_have_asked(8000);
     assert!(
         small > 1 && large <= 10 * small,
         "{small} and {large} batches"
@@ -83,7 +83,9 @@ fn pool_with_a_waiting_client_overtakes_the_others() {
         fx.drain().is_empty(),
         "the other pools wait for the response"
     );
-    let (pools, client) = ([PoolId(4000)], binding(1, IaKind::Na));
+
+    let pools = [PoolId(4000)];
+    let client = binding(1, IaKind::Na);
     let wanted = LeaseRequest {
         may_wait: true,
         ..LeaseRequest::of(&pools)
@@ -98,6 +100,7 @@ fn pool_with_a_waiting_client_overtakes_the_others() {
             )
             .is_err()
     );
+
     let sent = fx.drain();
     let asked: Vec<PoolId> = sent
         .iter()

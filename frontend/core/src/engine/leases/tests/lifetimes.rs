@@ -8,7 +8,8 @@ fn ready() -> Fixture {
     let network = network_with(|wire| {
         wire.version = 2;
         let pool = &mut wire.pools[0];
-        (pool.preferred_lifetime_secs, pool.valid_lifetime_secs) = (3600, 7200);
+        pool.preferred_lifetime_secs = 3600;
+        pool.valid_lifetime_secs = 7200;
         pool.lifetimes = Some(v1::Lifetimes {
             preferred_min_secs: 600,
             preferred_max_secs: DAY_SECS,
@@ -102,8 +103,9 @@ fn class_lifetimes_apply_within_pool_bounds() {
     );
 }
 
+// Covers FO-402, R3.
 #[test]
-fn fo_402_r3_bounds_class_lifetimes() {
+fn class_lifetimes_are_bounded_by_mclt_until_acknowledged() {
     let mut fx = ready();
     let terms = create(&mut fx, 1, class_lifetimes(u32::MAX, u32::MAX));
     assert_eq!(

@@ -11,8 +11,9 @@ fn refuse(fx: &mut Fixture, reason: RefusalReason) {
     }));
 }
 
+// Covers R2.
 #[test]
-fn r2_previously_owned_range_is_unusable_until_loaded() {
+fn previously_owned_range_is_unusable_until_loaded() {
     let mut fx = Fixture::new();
     fx.welcome(ME, false, 0);
     fx.drain();
@@ -186,8 +187,9 @@ fn partially_loaded_client_is_looked_up() {
 }
 
 /// The addresses may have been reassigned while this frontend was not a partner.
+// Covers R2.
 #[test]
-fn r2_rejoined_relationships_leases_are_unknown_until_loaded() {
+fn rejoined_relationships_leases_are_unknown_until_loaded() {
     let mut fx = Fixture::ready();
     let held = fx.record(address(200), 9, LeaseState::Active, ClusterTime::ZERO);
     fx.lease(&held);
@@ -209,8 +211,9 @@ fn r2_rejoined_relationships_leases_are_unknown_until_loaded() {
     assert_eq!(fx.state(address(200)), Some(LeaseState::Active));
 }
 
+// Covers R1.
 #[test]
-fn r1_ranges_are_suspended_until_reload_confirms_them() {
+fn ranges_are_suspended_until_reload_confirms_them() {
     let mut fx = Fixture::ready();
     assert!(fx.create(1).is_ok());
     fx.grant(POOL, 1, true);
@@ -236,8 +239,9 @@ fn r1_ranges_are_suspended_until_reload_confirms_them() {
     assert_eq!(fx.leases.status(fx.now()).pools[0].ranges_owned, 1);
 }
 
+// Covers R4.
 #[test]
-fn r4_an_unknown_session_is_fenced_and_another_opened() {
+fn an_unknown_session_is_fenced_and_another_opened() {
     let mut fx = Fixture::ready();
     let prefix = fx.create(1).unwrap().prefix;
     fx.drain();
@@ -261,8 +265,9 @@ fn r4_an_unknown_session_is_fenced_and_another_opened() {
     assert_eq!(fx.leases.status(fx.now()).pools[0].ranges_owned, 0);
 }
 
+// Covers R11.
 #[test]
-fn r11_hello_describes_the_latest_session_even_after_it_was_dropped() {
+fn hello_describes_the_latest_session_even_after_it_was_dropped() {
     let mut fx = Fixture::ready();
     assert_eq!(fx.hellos[0].previous, None);
     let prefix = fx.create(1).unwrap().prefix;
@@ -287,8 +292,9 @@ fn r11_hello_describes_the_latest_session_even_after_it_was_dropped() {
     }
 }
 
+// Covers R6.
 #[test]
-fn r6_a_superseded_session_is_not_opened_again() {
+fn a_superseded_session_is_not_opened_again() {
     let mut fx = Fixture::ready();
     let prefix = fx.create(1).unwrap().prefix;
     fx.settle();

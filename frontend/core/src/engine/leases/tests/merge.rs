@@ -3,8 +3,9 @@
 use super::*;
 use leasehold_proto::lease::LeaseExtra;
 
+// Covers R2.
 #[test]
-fn r2_dirty_promise_survives_expiry_event() {
+fn dirty_promise_survives_expiry_event() {
     let mut fx = Fixture::ready();
     let record = fx.record(address(200), 9, LeaseState::Active, ClusterTime::ZERO);
     fx.lease(&record);
@@ -26,8 +27,9 @@ fn r2_dirty_promise_survives_expiry_event() {
     assert!(fx.extend(9, address(200)).is_some());
 }
 
+// Covers R2, FO-904.
 #[test]
-fn r2_fo_904_lease_revived_by_in_flight_promise_extends_through_outage() {
+fn lease_revived_by_in_flight_promise_extends_through_outage() {
     let mut fx = Fixture::ready();
     let record = fx.record(address(200), 9, LeaseState::Active, ClusterTime::ZERO);
     fx.lease(&record);
@@ -63,8 +65,9 @@ fn r2_fo_904_lease_revived_by_in_flight_promise_extends_through_outage() {
     }
 }
 
+// Covers R2.
 #[test]
-fn r2_released_lease_is_not_extended_despite_pending_promise() {
+fn released_lease_is_not_extended_despite_pending_promise() {
     let mut fx = Fixture::ready();
     let record = fx.record(address(200), 9, LeaseState::Active, ClusterTime::ZERO);
     fx.lease(&record);
@@ -80,8 +83,9 @@ fn r2_released_lease_is_not_extended_despite_pending_promise() {
     );
 }
 
+// Covers R2.
 #[test]
-fn r2_refused_extension_reverts_to_store_record() {
+fn refused_extension_reverts_to_store_record() {
     let mut fx = Fixture::ready();
     let record = fx.record(address(200), 9, LeaseState::Active, ClusterTime::ZERO);
     fx.lease(&record);
@@ -94,8 +98,9 @@ fn r2_refused_extension_reverts_to_store_record() {
     assert_eq!(fx.extend(9, address(200)), None);
 }
 
+// Covers R8.
 #[test]
-fn r8_other_clients_committed_lease_wins() {
+fn other_clients_committed_lease_wins() {
     let mut fx = Fixture::ready();
     let prefix = fx.create(1).unwrap().prefix;
     let theirs = fx.record(prefix, 9, LeaseState::Active, ClusterTime::ZERO);
@@ -112,8 +117,9 @@ fn r8_other_clients_committed_lease_wins() {
     assert_eq!((status.dirty_leases, status.pools[0].slots_free), (0, 15));
 }
 
+// Covers R1.
 #[test]
-fn r1_a_refused_creation_is_forgotten_and_counted() {
+fn a_refused_creation_is_forgotten_and_counted() {
     let mut fx = Fixture::ready();
     let prefix = fx.create(1).unwrap().prefix;
     fx.drain();
@@ -126,8 +132,9 @@ fn r1_a_refused_creation_is_forgotten_and_counted() {
     assert!(!fx.leases.records().knows_client(LINK, duid(1).as_bytes()));
 }
 
+// Covers R8.
 #[test]
-fn r8_conflicting_address_is_blocked_until_record_arrives() {
+fn conflicting_address_is_blocked_until_record_arrives() {
     let mut fx = Fixture::ready();
     let assigned: Vec<Prefix> = (0..16).map(|c| fx.create(c).unwrap().prefix).collect();
     fx.drain();
@@ -139,8 +146,9 @@ fn r8_conflicting_address_is_blocked_until_record_arrives() {
     assert!(fx.extend(9, assigned[5]).is_some());
 }
 
+// Covers R2.
 #[test]
-fn r2_a_release_refused_because_the_partner_extended_keeps_the_stores_record() {
+fn a_release_refused_because_the_partner_extended_keeps_the_stores_record() {
     let mut fx = Fixture::ready();
     let record = fx.record(address(200), 9, LeaseState::Active, ClusterTime::ZERO);
     fx.lease(&record);
@@ -158,8 +166,9 @@ fn r2_a_release_refused_because_the_partner_extended_keeps_the_stores_record() {
 }
 
 /// The partner extends and then releases the lease, both before seeing this frontend's Release.
+// Covers R2.
 #[test]
-fn r2_overtaken_release_does_not_keep_lease_active() {
+fn overtaken_release_does_not_keep_lease_active() {
     let mut fx = Fixture::ready();
     let record = fx.record(address(200), 9, LeaseState::Active, ClusterTime::ZERO);
     fx.lease(&record);
@@ -177,8 +186,9 @@ fn r2_overtaken_release_does_not_keep_lease_active() {
     );
 }
 
+// Covers R2.
 #[test]
-fn r2_accepted_release_waits_for_free_event() {
+fn accepted_release_waits_for_free_event() {
     let mut fx = Fixture::ready();
     let prefix = fx.create(1).unwrap().prefix;
     fx.settle();

@@ -54,8 +54,9 @@ fn order_dirty_lease_keeps_queue_position() {
     );
 }
 
+// Covers FO-811.
 #[test]
-fn fo_811_eight_batches_are_in_flight_at_most() {
+fn eight_batches_are_in_flight_at_most() {
     let mut fx = Fixture::ready();
     for client in 0..12 {
         fx.create(client).unwrap();
@@ -69,8 +70,9 @@ fn fo_811_eight_batches_are_in_flight_at_most() {
     assert_eq!(fx.drain().remove(0).updates.len(), 4);
 }
 
+// Covers FO-909.
 #[test]
-fn fo_909_batch_is_resent_unchanged() {
+fn batch_is_resent_unchanged() {
     let mut fx = Fixture::ready();
     fx.create(1).unwrap();
     fx.drain();
@@ -97,8 +99,9 @@ fn fo_909_batch_is_resent_unchanged() {
     );
 }
 
+// Covers FO-909.
 #[test]
-fn fo_909_duplicate_outcome_is_ignored() {
+fn duplicate_outcome_is_ignored() {
     let mut fx = Fixture::ready();
     let prefix = fx.create(1).unwrap().prefix;
     let batch = fx.drain().remove(0);
@@ -191,8 +194,9 @@ fn nothing_but_hello_is_sent_before_welcome() {
     assert_eq!(fx.leases.next_deadline(), None);
 }
 
+// Covers R2.
 #[test]
-fn r2_release_carries_base_version() {
+fn release_carries_base_version() {
     let mut fx = Fixture::ready();
     let record = fx.record(address(200), 9, LeaseState::Active, ClusterTime::ZERO);
     fx.lease(&record);

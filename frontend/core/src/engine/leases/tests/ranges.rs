@@ -71,8 +71,9 @@ fn only_store_marks_pool_exhausted_and_retry_follows_in_5_s() {
     assert!(fx.create(16).is_ok());
 }
 
+// Covers SV-213.
 #[test]
-fn sv_213_reserved_interface_ids_are_never_assigned() {
+fn reserved_interface_ids_are_never_assigned() {
     let mut fx = Fixture::ready();
     let key = binding(1, IaKind::Na);
     let zero = Prefix::address(bits("2001:db8:0:1::"));
@@ -125,8 +126,9 @@ fn sv_213_reserved_interface_ids_are_never_assigned() {
     );
 }
 
+// Covers SV-214.
 #[test]
-fn sv_214_address_choice_is_keyed_and_stable_per_client() {
+fn address_choice_is_keyed_and_stable_per_client() {
     let offer_for = |key: u8, client: u8| {
         let mut fx = Fixture::new();
         fx.leases = Leases::new(
@@ -176,8 +178,9 @@ fn owner_of_reports_range_owner() {
     assert_eq!(fx.leases.owner_of(address(64)), Owner::Nobody);
 }
 
+// Covers R1.
 #[test]
-fn r1_closed_range_is_not_used() {
+fn closed_range_is_not_used() {
     let mut fx = Fixture::ready();
     let mut record = fx.range(POOL, 0, ME, false);
     record.closed = true;
@@ -212,8 +215,9 @@ fn with_reserve() -> Fixture {
     fx
 }
 
+// Covers FO-605.
 #[test]
-fn fo_605_a_third_of_a_small_pool_is_held_in_reserve() {
+fn a_third_of_a_small_pool_is_held_in_reserve() {
     let mut fx = with_reserve();
     let mut owned = 0;
     while let Some(ranges) = requests(&fx.drain(), POOL).first().copied() {
@@ -232,14 +236,13 @@ fn fo_605_a_third_of_a_small_pool_is_held_in_reserve() {
     );
 }
 
+// Covers R6.
 #[test]
-fn r6_reserve_does_not_grow_while_over_an_eighth_is_closed() {
+fn reserve_does_not_grow_while_over_an_eighth_is_closed() {
     let mut fx = with_reserve();
     for index in 9..12 {
-        let (range, frontend) = (
-            RangeId { pool: POOL, index },
-            Some(FrontendId::new("fe-b").unwrap()),
-        );
+        let range = RangeId { pool: POOL, index };
+        let frontend = Some(FrontendId::new("fe-b").unwrap());
         let closed = RangeRecord {
             range,
             owner: Epoch(3),
@@ -251,14 +254,16 @@ fn r6_reserve_does_not_grow_while_over_an_eighth_is_closed() {
         fx.entry(vec![StoreEvent::Range(closed)]);
     }
     assert_eq!(requests(&fx.drain(), POOL), [1]);
+
     fx.grant(POOL, 0, true);
     fx.answer_all();
     assert_eq!(requests(&fx.drain(), POOL), Vec::<u32>::new());
 }
 
 /// In hot standby the primary uses up the pool, so the partner's reserve must not stay idle.
+// Covers FO-605.
 #[test]
-fn fo_605_reserve_is_returned_as_store_runs_out() {
+fn reserve_is_returned_as_store_runs_out() {
     let mut fx = with_reserve();
     for range_index in 0..5 {
         fx.grant(POOL, range_index, true);
@@ -323,8 +328,9 @@ fn partner_ranges_are_requested_only_when_needed() {
 }
 
 /// Clients request an offer up to a second later (RFC 9915 §18.2.1).
+// Covers SV-303.
 #[test]
-fn sv_303_range_with_open_offer_is_not_returned() {
+fn range_with_open_offer_is_not_returned() {
     let mut fx = with_reserve();
     fx.drain();
     fx.answer_all();
@@ -335,7 +341,9 @@ fn sv_303_range_with_open_offer_is_not_returned() {
         let partners = fx.range(POOL, range_index, PARTNER, true);
         fx.entry(vec![StoreEvent::Range(partners)]);
     }
-    let (key, hint) = (binding(1, IaKind::Na), address(0xf5));
+
+    let key = binding(1, IaKind::Na);
+    let hint = address(0xf5);
     let wanted = LeaseRequest {
         hint: Some(hint),
         ..LeaseRequest::of(&[POOL])
@@ -352,6 +360,7 @@ fn sv_303_range_with_open_offer_is_not_returned() {
             .prefix,
         hint
     );
+
     fx.ms += 1_000;
     let returned: Vec<_> = fx
         .drain()
@@ -359,6 +368,7 @@ fn sv_303_range_with_open_offer_is_not_returned() {
         .flat_map(|batch| batch.returned.clone())
         .collect();
     assert!(!returned.is_empty(), "others are idle");
+
     fx.answer_all();
     assert_eq!(
         fx.leases

@@ -41,8 +41,9 @@ fn accept_returns(fx: &mut Fixture) {
     }
 }
 
+// Covers FO-605.
 #[test]
-fn fo_605_returns_half_of_free_slots_emptiest_ranges_first() {
+fn returns_half_of_free_slots_emptiest_ranges_first() {
     let mut fx = Fixture::ready();
     let held = fx.create(1).unwrap().prefix;
     for range_index in 1..4 {
@@ -66,8 +67,9 @@ fn fo_605_returns_half_of_free_slots_emptiest_ranges_first() {
     );
 }
 
+// Covers FO-211.
 #[test]
-fn fo_211_single_range_moves_to_partner_with_demand() {
+fn single_range_moves_to_partner_with_demand() {
     let mut fx = Fixture::ready();
     request_return(&mut fx, 1);
     assert_eq!(returned(&fx.drain()), [0]);
@@ -92,8 +94,9 @@ fn fo_211_single_range_moves_to_partner_with_demand() {
     assert!(fx.create(1).is_ok());
 }
 
+// Covers FO-606.
 #[test]
-fn fo_606_range_with_pending_updates_is_not_returned() {
+fn range_with_pending_updates_is_not_returned() {
     let mut fx = Fixture::ready();
     fx.create(1).unwrap();
     request_return(&mut fx, 1);
@@ -110,8 +113,9 @@ fn fo_606_range_with_pending_updates_is_not_returned() {
     );
 }
 
+// Covers R1.
 #[test]
-fn r1_range_being_returned_is_not_used() {
+fn range_being_returned_is_not_used() {
     let mut fx = Fixture::ready();
     request_return(&mut fx, 1);
     let sent = fx.drain();
@@ -140,8 +144,9 @@ fn r1_range_being_returned_is_not_used() {
     assert!(fx.create(1).is_ok());
 }
 
+// Covers R1.
 #[test]
-fn r1_lost_response_does_not_undo_return() {
+fn lost_response_does_not_undo_return() {
     let mut fx = Fixture::ready();
     request_return(&mut fx, 1);
     let sent = fx.drain();
@@ -194,8 +199,9 @@ fn return_requests_are_ignored_while_loading_superseded_or_stopping() {
     assert_eq!(returned(&[closing]), [0], "once, with everything else");
 }
 
+// Covers FO-605.
 #[test]
-fn fo_605_range_freed_elsewhere_is_requested_immediately() {
+fn range_freed_elsewhere_is_requested_immediately() {
     let mut fx = Fixture::ready();
     for client in 0..16 {
         fx.create(client).unwrap();
@@ -217,8 +223,9 @@ fn fo_605_range_freed_elsewhere_is_requested_immediately() {
     assert_eq!(requests(&fx.drain(), POOL), [1]);
 }
 
+// Covers FO-605.
 #[test]
-fn fo_605_idle_ranges_above_high_water_mark_are_returned_gradually() {
+fn idle_ranges_above_high_water_mark_are_returned_gradually() {
     let mut fx = Fixture::ready();
     let held = fx.create(1).unwrap().prefix;
     for range_index in 1..16 {
@@ -256,9 +263,10 @@ fn large_pool_keeps_idle_ranges() {
 proptest! {
     /// A partner randomly takes and returns some of 16 ranges. Once activity stops, this frontend's requests and
     /// returns must stop too, and no request may follow a return.
+    // Covers FO-605.
     #[test]
     #[ignore = "suite: system"]
-fn fo_605_requests_and_returns_do_not_oscillate(
+fn requests_and_returns_do_not_oscillate(
         steps in proptest::collection::vec((0u8..8, 0u64..8000), 0..60)
     ) {
         let mut fx = Fixture::new();
@@ -299,11 +307,14 @@ fn fo_605_requests_and_returns_do_not_oscillate(
 
 /// Grants requested ranges while any are left. Returns whether any were requested, and whether any were returned.
 fn round(fx: &mut Fixture, vacant: &mut BTreeSet<u64>) -> (bool, bool) {
-    let (mut did_request, mut did_return) = (false, false);
+    let mut did_request = false;
+    let mut did_return = false;
+
     fx.drain();
     while !fx.batches.is_empty() {
         let batch = fx.batches.remove(0);
         let mut events = Vec::new();
+
         for range in batch.returned.iter().filter(|r| r.pool == POOL) {
             did_return = true;
             vacant.insert(range.index);
@@ -314,6 +325,7 @@ fn round(fx: &mut Fixture, vacant: &mut BTreeSet<u64>) -> (bool, bool) {
                 false,
             )));
         }
+
         for request in batch.requests.iter().filter(|r| r.pool == POOL) {
             did_request = true;
             let granted: Vec<u64> = (0..request.ranges)
@@ -329,14 +341,17 @@ fn round(fx: &mut Fixture, vacant: &mut BTreeSet<u64>) -> (bool, bool) {
                 events.push(StoreEvent::Range(fx.range(POOL, range_index, ME, false)));
             }
         }
+
         events.push(fx.outcome(batch.sequence, true, &[]));
         fx.entry(events);
     }
+
     (did_request, did_return)
 }
 
+// Covers FO-605.
 #[test]
-fn fo_605_requests_scale_with_grown_pool() {
+fn requests_scale_with_grown_pool() {
     let mut fx = Fixture::ready();
     let unowned = fx.range(POOL, 0, Epoch::NONE, false);
     fx.entry(vec![StoreEvent::Range(unowned)]);
@@ -392,8 +407,9 @@ fn drain_returned(fx: &mut Fixture) -> Vec<u64> {
 
 /// An address past the end of a shrunk pool is in no configured range. If its old range were returned before the
 /// lease was reported, the store could give the address to another client.
+// Covers FO-606.
 #[test]
-fn fo_606_range_beyond_shrunk_pool_is_returned_once_synced() {
+fn range_beyond_shrunk_pool_is_returned_once_synced() {
     let mut fx = Fixture::ready();
     fx.grant(POOL, 5, true);
     assign_then_shrink(&mut fx, "2001:db8::155", "2001:db8::112");
@@ -403,8 +419,9 @@ fn fo_606_range_beyond_shrunk_pool_is_returned_once_synced() {
     assert!(drain_returned(&mut fx).contains(&5));
 }
 
+// Covers FO-211.
 #[test]
-fn fo_211_truncated_range_is_kept_while_its_tail_has_pending_updates() {
+fn truncated_range_is_kept_while_its_tail_has_pending_updates() {
     let mut fx = Fixture::ready();
     assign_then_shrink(&mut fx, "2001:db8::10c", "2001:db8::107");
     fx.ms += HOUR;

@@ -20,8 +20,9 @@ fn is_reserved(address: &str, prefixes: &[&str]) -> bool {
     reserved.contains(Prefix::address(bits(address)))
 }
 
+// Covers SV-213.
 #[test]
-fn sv_213_reserved_interface_ids() {
+fn reserved_interface_ids_are_recognised_in_addresses_only() {
     for reserved in [
         "2001:db8::",
         "2001:db8::fdff:ffff:ffff:ff80",
@@ -48,8 +49,9 @@ fn sv_213_reserved_interface_ids() {
     assert!(!prefixes.contains("2001:db8:1::/56".parse().unwrap()));
 }
 
+// Covers SV-213.
 #[test]
-fn sv_213_anycast_is_reserved_except_in_127_and_128_prefixes() {
+fn anycast_is_reserved_except_in_127_and_128_prefixes() {
     let long = ["2001:db8::/64", "2001:db8::100/120", "2001:db8::200/126"];
     assert!(is_reserved("2001:db8::100", &long) && is_reserved("2001:db8::200", &long));
     assert!(!is_reserved("2001:db8::101", &long) && !is_reserved("2001:db8::204", &long));
@@ -80,8 +82,9 @@ fn ready(allocator: v1::Allocator) -> Fixture {
     fx
 }
 
+// Covers SV-213.
 #[test]
-fn sv_213_anycast_is_not_assigned_by_allocator_or_hint() {
+fn anycast_is_not_assigned_by_allocator_or_hint() {
     let anycast = Prefix::address(bits(ANYCAST));
     for allocator in [v1::Allocator::Hashed, v1::Allocator::InOrder] {
         let mut fx = ready(allocator);
@@ -110,8 +113,9 @@ fn sv_213_anycast_is_not_assigned_by_allocator_or_hint() {
     }
 }
 
+// Covers SV-213.
 #[test]
-fn sv_213_existing_anycast_lease_is_kept_until_it_ends() {
+fn existing_anycast_lease_is_kept_until_it_ends() {
     let anycast = Prefix::address(bits(ANYCAST));
     let mut fx = ready(v1::Allocator::InOrder);
     let held = fx.record(anycast, 1, LeaseState::Active, fx.cluster());

@@ -21,8 +21,9 @@ fn remaining(fx: &Fixture, client: u8, prefix: Prefix) -> Option<LeaseTerms> {
     fx.leases.remaining(fx.now(), IaRef::of(&key), prefix)
 }
 
+// Covers R2.
 #[test]
-fn r2_superseded_session_does_not_extend_newer_leases() {
+fn superseded_session_does_not_extend_newer_leases() {
     let mut fx = Fixture::ready();
     let before = partner_lease(&mut fx, 200, 9);
     supersede(&mut fx);
@@ -40,8 +41,9 @@ fn r2_superseded_session_does_not_extend_newer_leases() {
     assert_eq!(fx.extend(9, before), None);
 }
 
+// Covers R2.
 #[test]
-fn r2_superseded_session_extends_its_own_earlier_leases() {
+fn superseded_session_extends_its_own_earlier_leases() {
     let mut fx = Fixture::ready();
     let reported = fx.create(1).unwrap().prefix;
     fx.settle();
@@ -58,13 +60,16 @@ fn r2_superseded_session_extends_its_own_earlier_leases() {
     assert!(fx.extend(2, unreported).is_some());
 }
 
+// Covers R2.
 #[test]
-fn r2_looked_up_lease_is_not_extended_until_stream_catches_up() {
+fn looked_up_lease_is_not_extended_until_stream_catches_up() {
     let mut fx = Fixture::new();
     fx.welcome(ME, false, 0);
     fx.drain();
     fx.answer_all();
-    let (duid, index) = (duid(9), LogIndex(fx.index + 5));
+
+    let duid = duid(9);
+    let index = LogIndex(fx.index + 5);
     let ahead = Lease {
         created: index,
         version: index,
@@ -78,13 +83,15 @@ fn r2_looked_up_lease_is_not_extended_until_stream_catches_up() {
         index,
     });
     assert_eq!(fx.extend(9, address(200)), None);
+
     fx.index += 4;
     fx.entry(vec![]);
     assert!(fx.extend(9, address(200)).is_some());
 }
 
+// Covers R2.
 #[test]
-fn r2_session_refused_as_superseded_extends_streamed_leases() {
+fn session_refused_as_superseded_extends_streamed_leases() {
     let mut fx = Fixture::ready();
     let before = partner_lease(&mut fx, 200, 9);
     fx.disconnect();
@@ -99,8 +106,9 @@ fn r2_session_refused_as_superseded_extends_streamed_leases() {
     assert_eq!(fx.create(3), Err(NoLease::Unavailable));
 }
 
+// Covers R2.
 #[test]
-fn r2_a_refused_release_does_not_drop_a_later_promise() {
+fn a_refused_release_does_not_drop_a_later_promise() {
     let mut fx = Fixture::ready();
     let record = fx.record(address(200), 9, LeaseState::Active, ClusterTime::ZERO);
     fx.lease(&record);

@@ -204,9 +204,10 @@ fn run_with_queue(seed: u64) -> Outcome {
     )
 }
 
+// Covers SEC-01.
 #[test]
 #[expect(clippy::disallowed_macros, reason = "prints a table of results")]
-fn sec_01_overload_queue_clears_avalanche_faster_with_little_wasted_work() {
+fn overload_queue_clears_avalanche_faster_with_little_wasted_work() {
     // Lower bounds on messages and time: half the clients renew, and half need a Solicit and a Request.
     let needed = u64::from(CLIENTS) * 3 / 2;
     let min_ms = needed / HANDLED_PER_MS as u64;

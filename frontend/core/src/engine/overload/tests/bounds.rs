@@ -34,14 +34,19 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
 }
 
 proptest! {
+    // Covers SEC-06.
     #[test]
-    fn sec_06_no_bound_is_ever_exceeded_and_every_datagram_is_accounted_for(
+    fn no_bound_is_ever_exceeded_and_every_datagram_is_accounted_for(
         steps in steps(),
         messages_max in 0u32..40,
         bytes_max in 0usize..6_000,
     ) {
         let mut queue = OverloadQueue::new(KEY, Bounds { messages_max, bytes_max });
-        let (mut now, mut offered, mut taken, mut slots_max) = (NOW, 0u64, 0u64, 0);
+        let mut now = NOW;
+        let mut offered = 0u64;
+        let mut taken = 0u64;
+        let mut slots_max = 0;
+
         for step in steps {
             match step {
                 Step::Offer { tag, padding_len } => {
@@ -51,16 +56,19 @@ proptest! {
                 Step::Take => taken += u64::from(take(&mut queue, now).is_some()),
                 Step::Wait { ms } => now = now + Duration::from_millis(ms),
             }
+
             prop_assert!(queue.len() <= messages_max && queue.bytes() <= bytes_max);
             prop_assert_eq!(Class::ALL.iter().map(|class| queue.class_len(*class)).sum::<u32>(), queue.len());
             let shed = queue.shed();
             prop_assert_eq!(offered, taken + shed.full + shed.stale + shed.superseded + u64::from(queue.len()));
+
             slots_max = slots_max.max(queue.len() as usize);
             let kept = (slots_max + 1) * BUFFER_KEPT_LEN;
             // Buffers grow by doubling, so one in use may have twice the needed capacity. The last term covers the
             // most recently released buffer.
             prop_assert!(queue.slots.buffer_bytes() <= kept + 2 * bytes_max + 2 * 4_096);
         }
+
         let mut left = u64::from(queue.len());
         let stale_before = queue.shed().stale;
         left -= take_all(&mut queue, now).len() as u64;

@@ -64,8 +64,9 @@ fn unparseable_datagram_gets_lowest_class() {
 }
 
 proptest! {
+    // Covers SEC-06.
     #[test]
-    fn sec_06_classification_never_panics(bytes in prop::collection::vec(any::<u8>(), 0..300)) {
+    fn classification_never_panics(bytes in prop::collection::vec(any::<u8>(), 0..300)) {
         let _ = class_of(&bytes);
         let relayed = [&[msg::RELAY_FORWARD][..], &bytes].concat();
         let _ = class_of(&relayed);

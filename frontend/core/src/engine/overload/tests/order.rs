@@ -7,8 +7,9 @@ use super::*;
 
 const SECOND: Duration = Duration::from_secs(1);
 
+// Covers SEC-01.
 #[test]
-fn sec_01_renew_and_rebind_go_before_request_and_request_before_solicit() {
+fn renew_and_rebind_go_before_request_and_request_before_solicit() {
     let mut queue = OverloadQueue::new(KEY, LARGE_BOUNDS);
     let kinds = [
         msg::SOLICIT,
@@ -55,8 +56,9 @@ fn renew_flood_does_not_starve_new_clients() {
     );
 }
 
+// Covers SEC-01.
 #[test]
-fn sec_01_relays_are_served_round_robin() {
+fn relays_are_served_round_robin() {
     let mut queue = OverloadQueue::new(KEY, LARGE_BOUNDS);
     for client in 0..10_000 {
         offer(&mut queue, NOW, (1, msg::SOLICIT, client), 0);
@@ -77,8 +79,9 @@ fn sec_01_relays_are_served_round_robin() {
     );
 }
 
+// Covers SEC-01.
 #[test]
-fn sec_01_full_queue_drops_oldest_from_flooding_relay() {
+fn full_queue_drops_oldest_from_flooding_relay() {
     let bounds = Bounds {
         messages_max: 100,
         ..LARGE_BOUNDS
@@ -101,8 +104,9 @@ fn sec_01_full_queue_drops_oldest_from_flooding_relay() {
     assert_eq!(flooding, (940..1_000).collect::<Vec<_>>());
 }
 
+// Covers SEC-01.
 #[test]
-fn sec_01_full_queue_never_drops_higher_class() {
+fn full_queue_never_drops_higher_class() {
     let mut queue = OverloadQueue::new(
         KEY,
         Bounds {
