@@ -6,8 +6,10 @@
 
 use std::net::Ipv6Addr;
 use std::num::NonZeroU32;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+
+use parking_lot::Mutex;
 
 use super::socket::{ALL_RELAYS_AND_SERVERS, ALL_SERVERS};
 
@@ -111,11 +113,11 @@ impl InterfaceTable {
     }
 
     pub(super) fn slots(&self) -> Arc<[Slot]> {
-        Arc::clone(&self.slots.lock().unwrap_or_else(PoisonError::into_inner))
+        Arc::clone(&self.slots.lock())
     }
 
     pub(super) fn replace(&self, slots: Arc<[Slot]>, changed: bool) {
-        *self.slots.lock().unwrap_or_else(PoisonError::into_inner) = slots;
+        *self.slots.lock() = slots;
         self.generation.fetch_add(changed.into(), Ordering::AcqRel);
     }
 }

@@ -4,11 +4,11 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, PoisonError};
 
 use leasehold_proto::histogram::Histogram;
 use leasehold_proto::time::LocalTime;
 use nix::errno::Errno;
+use parking_lot::Mutex;
 
 macro_rules! counters {
     ($($(#[doc = $doc:literal])* $name:ident,)+) => {
@@ -96,7 +96,7 @@ impl PacketStats {
     /// Replies that the kernel refused, by reason: their sum is `replies_failed`.
     #[must_use]
     pub(crate) fn send_failures(&self) -> Vec<SendFailures> {
-        let failures = self.failures.lock().unwrap_or_else(PoisonError::into_inner);
+        let failures = self.failures.lock();
         let each = failures
             .iter()
             .map(|((errno, explicit_source), count)| SendFailures {
@@ -111,18 +111,12 @@ impl PacketStats {
     /// a later round.
     #[must_use]
     pub fn answer_times(&self) -> Histogram {
-        self.answer_times
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .clone()
+        self.answer_times.lock().clone()
     }
 
     /// Records the latency of datagrams answered at `now`.
     pub(super) fn record_latencies(&self, now: LocalTime, arrived: &[LocalTime]) {
-        let mut times = self
-            .answer_times
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let mut times = self.answer_times.lock();
         for at in arrived {
             times.add(now.saturating_since(*at));
         }
@@ -132,7 +126,7 @@ impl PacketStats {
     #[cold]
     pub(super) fn send_failed(&self, errno: Errno, explicit_source: bool) {
         add(&self.replies_failed, 1);
-        let mut failures = self.failures.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut failures = self.failures.lock();
         *failures.entry((errno as i32, explicit_source)).or_default() += 1;
     }
 }

@@ -4,7 +4,7 @@
 //! connection. The packet thread receives `Disconnected` if and only if it received `Connected`. Timeouts run only
 //! while waiting for the store, not for the packet thread, and start again while a large transfer advances.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::StreamExt;
@@ -18,6 +18,7 @@ use leasehold_proto_grpc::members;
 use leasehold_proto_grpc::process::process_info;
 use leasehold_proto_grpc::services::frontend_session_client::FrontendSessionClient;
 use leasehold_proto_grpc::tls::{ExpectedServer, Progress, Security, connector, endpoint};
+use parking_lot::Mutex;
 use tokio::sync::{oneshot, watch};
 use tokio::time::{Instant, timeout};
 use tokio_stream::wrappers::ReceiverStream;
@@ -346,7 +347,7 @@ struct WatchdogState {
 impl CommitWatchdog {
     fn record_sent(&self, message: &ToStore, now: Instant) {
         if let ToStore::Batch(batch) = message {
-            let mut state = self.lock();
+            let mut state = self.state.lock();
             state.last_sent = batch.sequence;
             state.due_since.get_or_insert(now);
         }
@@ -361,20 +362,15 @@ impl CommitWatchdog {
             _ => None,
         });
         if let Some(latest) = outcomes.next_back() {
-            let mut state = self.lock();
+            let mut state = self.state.lock();
             state.due_since = (latest < state.last_sent).then_some(now);
         }
     }
 
     fn stalled(&self, now: Instant) -> bool {
-        self.lock().due_since.is_some_and(|since| {
+        self.state.lock().due_since.is_some_and(|since| {
             now.duration_since(self.progress.idle_since(since)) > COMMIT_TIMEOUT
         })
-    }
-
-    fn lock(&self) -> std::sync::MutexGuard<'_, WatchdogState> {
-        // A panic cannot leave the state inconsistent.
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
