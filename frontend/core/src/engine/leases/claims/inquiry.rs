@@ -12,15 +12,12 @@
 //! nothing. A denial applies only to the messages waiting for it, because the owner may assign the lease to the
 //! client later. Inquiries share the limits of `adoption`.
 
+use super::INQUIRY_TTL;
 use super::referral::Referrals;
 use leasehold_model::session::{Inquiry, ToStore};
 use leasehold_proto::time::LocalTime;
 use leasehold_proto::types::{BindingKey, LinkId, Prefix};
 use std::collections::BTreeMap;
-use std::time::Duration;
-
-/// How long a result is awaited, and how long it stays valid. Matches the time for which messages are held.
-pub(super) const INQUIRY_TTL: Duration = Duration::from_secs(2);
 
 /// The store drops further unanswered inquiries.
 pub(super) const INQUIRIES_MAX: usize = 256;

@@ -21,7 +21,12 @@ use leasehold_proto::lease::LeaseUpdate;
 use leasehold_proto::sabotage::{Mechanism, is_off};
 use leasehold_proto::time::LocalTime;
 use leasehold_proto::types::{BindingKey, Duid, Epoch, LinkId, Prefix};
+use std::time::Duration;
 use unknown::UnknownRenewals;
+
+/// How long the result of an inquiry or referral is awaited, and how long it stays valid. Matches the time for which
+/// messages are held.
+const INQUIRY_TTL: Duration = Duration::from_secs(2);
 
 #[derive(Default)]
 pub(crate) struct Claims {

@@ -1,8 +1,7 @@
 //! The state of referrals, with which a frontend leaves a client's new lease to its partner
 //! (docs/design/failover.md#which-partner-assigns). `coordinator/referrals` has the steps of both sides.
 
-use super::Claims;
-use super::inquiry::INQUIRY_TTL;
+use super::{Claims, INQUIRY_TTL};
 use crate::engine::leases::api::Notification;
 use leasehold_model::session::{Referral, ToStore};
 use leasehold_proto::time::LocalTime;
