@@ -233,8 +233,9 @@ mod tests {
             .count()
     }
 
+    // Covers SEC-01.
     #[test]
-    fn sec_01_limit_of_one_admits_a_new_client() {
+    fn limit_of_one_admits_a_new_client() {
         let mut rates = RateLimiter::default();
         assert_eq!(
             [0, 1].map(|ms| rates.try_acquire(at(ms), 7, 1, Work::New)),
@@ -242,23 +243,26 @@ mod tests {
         );
     }
 
+    // Covers SEC-01.
     #[test]
-    fn sec_01_allows_burst_of_twenty_then_one_per_second() {
+    fn allows_burst_of_twenty_then_one_per_second() {
         let mut rates = RateLimiter::default();
         assert_eq!(burst(&mut rates, 1000, 7, Work::Leases), 20);
         assert_eq!(burst(&mut rates, 3000, 7, Work::Leases), 2);
         assert_eq!(burst(&mut rates, 60_000, 7, Work::Leases), 20);
     }
 
+    // Covers SEC-01.
     #[test]
-    fn sec_01_new_work_is_shed_before_lease_traffic() {
+    fn new_work_is_shed_before_lease_traffic() {
         let mut rates = RateLimiter::default();
         assert_eq!(burst(&mut rates, 1000, 7, Work::New), 15);
         assert_eq!(burst(&mut rates, 1000, 7, Work::Leases), 5);
     }
 
+    // Covers SEC-01.
     #[test]
-    fn sec_01_flood_of_owners_does_not_evict_heavy_sender() {
+    fn flood_of_owners_does_not_evict_heavy_sender() {
         let mut rates = RateLimiter::default();
         assert_eq!(burst(&mut rates, 1000, 3, Work::Leases), 20);
         for n in 1..=1000u64 {
@@ -272,8 +276,9 @@ mod tests {
         assert_eq!(rates.sets.len(), SETS);
     }
 
+    // Covers SEC-01.
     #[test]
-    fn sec_01_unlimited_rate_allocates_nothing() {
+    fn unlimited_rate_allocates_nothing() {
         let mut rates = RateLimiter::default();
         assert!((0..1000).all(|_| rates.try_acquire(at(0), 1, u32::MAX, Work::New)));
         assert!(rates.sets.is_empty());

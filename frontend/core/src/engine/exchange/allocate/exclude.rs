@@ -96,12 +96,11 @@ mod tests {
         text.parse().expect("a prefix")
     }
 
+    // Covers PD-09, RFC 6603.
     #[test]
-    fn pd_09_rfc_6603_test_vector() {
-        let (delegated, excluded) = (
-            prefix("2001:db8:dead:bee0::/59"),
-            prefix("2001:db8:dead:beef::/64"),
-        );
+    fn option_matches_the_rfc_test_vector() {
+        let delegated = prefix("2001:db8:dead:bee0::/59");
+        let excluded = prefix("2001:db8:dead:beef::/64");
         assert_eq!(encode(delegated, excluded).as_slice(), [0x40, 0x78]);
         assert_eq!(decode(delegated, &[0x40, 0x78]), Some(excluded));
         assert_eq!(
@@ -115,8 +114,9 @@ mod tests {
         );
     }
 
+    // Covers PD-09.
     #[test]
-    fn pd_09_lengths_at_byte_boundaries() {
+    fn lengths_at_byte_boundaries_round_trip() {
         let delegated = prefix("2001:db8:8000::/48");
         for (excluded, data) in [
             ("2001:db8:8000:8000::/49", &[49, 0x80][..]),
@@ -129,8 +129,9 @@ mod tests {
         }
     }
 
+    // Covers PD-09.
     #[test]
-    fn pd_09_malformed_option_is_rejected() {
+    fn malformed_option_is_rejected() {
         let delegated = prefix("2001:db8:8000::/48");
         for data in [
             &[][..],

@@ -487,8 +487,9 @@ mod tests {
         }
     }
 
+    // Covers SV-207, SV-208.
     #[test]
-    fn sv_207_sv_208_timers_follow_the_shortest_preferred_of_all_ias() {
+    fn timers_follow_the_shortest_preferred_of_all_ias() {
         let p = plan(vec![
             ia(IaKind::Na, &[entry(1000, 2000, true)], IaOutcome::Listed),
             ia(
@@ -506,8 +507,9 @@ mod tests {
         );
     }
 
+    // Covers SV-207, SV-208.
     #[test]
-    fn sv_207_sv_208_earliest_timers_win_across_different_fractions() {
+    fn earliest_timers_win_across_different_fractions() {
         let with = |preferred, t1_permille, t2_permille| LeaseEntry {
             timers: lifetimes::Timers {
                 t1_permille,
@@ -529,8 +531,9 @@ mod tests {
         );
     }
 
+    // Covers SV-210.
     #[test]
-    fn sv_210_timers_equal_remaining_lifetime_if_nothing_is_extended() {
+    fn timers_equal_remaining_lifetime_if_nothing_is_extended() {
         let p = plan(vec![ia(
             IaKind::Na,
             &[entry(0, 700, false), entry(0, 0, false)],
@@ -554,8 +557,9 @@ mod tests {
         );
     }
 
+    // Covers SV-209.
     #[test]
-    fn sv_209_timers_never_exceed_shortest_valid_lifetime() {
+    fn timers_never_exceed_shortest_valid_lifetime() {
         let p = plan(vec![
             ia(IaKind::Na, &[entry(1000, 2000, true)], IaOutcome::Listed),
             ia(
@@ -595,8 +599,9 @@ mod tests {
         );
     }
 
+    // Covers SV-333.
     #[test]
-    fn sv_333_extended_leases_come_first_and_hide_unextended_ones() {
+    fn extended_leases_come_first_and_hide_unextended_ones() {
         let all = [
             entry(0, 0, false),
             entry(0, 700, false),
@@ -619,8 +624,9 @@ mod tests {
         );
     }
 
+    // Covers PD-14.
     #[test]
-    fn pd_14_orphaned_lease_is_withdrawn_if_it_expires_before_next_renewal() {
+    fn orphaned_lease_is_withdrawn_if_it_expires_before_next_renewal() {
         // Expected lifetimes without and with a replacement.
         for (left, alone, with_replacement) in [
             (2000, 2000, 2000),
@@ -670,8 +676,9 @@ mod tests {
         }
     }
 
+    // Covers PD-14.
     #[test]
-    fn pd_14_orphaned_lease_stays_with_short_t1_while_replacement_is_pending() {
+    fn orphaned_lease_stays_with_short_t1_while_replacement_is_pending() {
         let old = LeaseEntry {
             orphaned: true,
             ..entry(0, 700, false)

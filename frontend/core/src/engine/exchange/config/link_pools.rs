@@ -245,8 +245,9 @@ mod tests {
             .collect()
     }
 
+    // Covers PD-04.
     #[test]
-    fn pd_04_prefers_exact_length_then_next_shorter() {
+    fn prefers_exact_length_then_next_shorter() {
         assert_eq!(order(IaKind::Pd, Some(56), None), [4, 5, 3]);
         assert_eq!(order(IaKind::Pd, Some(60), None), [4, 5, 3]);
         assert_eq!(order(IaKind::Pd, Some(64), None), [3, 4, 5]);
@@ -261,8 +262,9 @@ mod tests {
         assert_eq!(order(IaKind::Na, None, Some(9)), [1, 2]);
     }
 
+    // Covers SV-157.
     #[test]
-    fn sv_157_class_pool_is_open_only_to_members() {
+    fn class_pool_is_open_only_to_members() {
         let pools = pools();
         let member = pools.open_to(&[2, 7], || false);
         assert_eq!(member.of_length(56).as_slice(), [PoolId(4), PoolId(6)]);
@@ -271,8 +273,9 @@ mod tests {
         assert_eq!(other.of_length(56).as_slice(), [PoolId(4)]);
         assert!(!other.contains(PoolId(6)) && other.contains(PoolId(1)));
     }
+    // Covers PD-08.
     #[test]
-    fn pd_08_excluding_pool_requires_prefix_exclude_support() {
+    fn excluding_pool_requires_prefix_exclude_support() {
         let pools = pools();
         assert!(!pools.open_to(&[], || false).contains(PoolId(7)));
         let with_exclude = pools.open_to(&[], || true);
@@ -286,8 +289,9 @@ mod tests {
         });
     }
 
+    // Covers PD-04.
     #[test]
-    fn pd_04_lengths_descend_from_hint() {
+    fn lengths_descend_from_hint() {
         let pools = pools();
         let lengths = |from| {
             pools

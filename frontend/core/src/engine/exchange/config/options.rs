@@ -448,8 +448,9 @@ mod tests {
         first
     }
 
+    // Covers OP-05.
     #[test]
-    fn op_05_higher_scope_replaces_all_instances_of_a_code() {
+    fn higher_scope_replaces_all_instances_of_a_code() {
         let global = scope(
             [
                 value(23, b"g", false),
@@ -469,8 +470,9 @@ mod tests {
         );
     }
 
+    // Covers SV-202, SV-203.
     #[test]
-    fn sv_202_sv_203_sends_requested_and_forced_options() {
+    fn sends_requested_and_forced_options() {
         let global = scope(
             [
                 value(23, b"x", false),
@@ -498,12 +500,11 @@ mod tests {
         }
     }
 
+    // Covers OP-05.
     #[test]
-    fn op_05_unset_option_is_not_sent_unless_a_narrower_scope_sets_it() {
-        let (global, link) = (
-            scope([value(23, b"g", true)], &[]),
-            scope([], &["dns_servers"]),
-        );
+    fn unset_option_is_not_sent_unless_a_narrower_scope_sets_it() {
+        let global = scope([value(23, b"g", true)], &[]);
+        let link = scope([], &["dns_servers"]);
         let host = scope([value(23, b"h", false)], &[]);
         assert_eq!(sent(&[&link, &global], true, &[0, 23]), []);
         assert_eq!(sent(&[&host, &link, &global], true, &[0, 23]), host.values);
@@ -514,8 +515,9 @@ mod tests {
         );
     }
 
+    // Covers OP-02.
     #[test]
-    fn op_02_vendor_options_merge_by_sub_option() {
+    fn vendor_options_merge_by_sub_option() {
         let other = || vendor(2, &[(1, 0)]);
         let global = scope([vendor(1, &[(1, 0), (1, 1), (3, 0), (3, 1)]), other()], &[]);
         let link = scope([vendor(1, &[(0, 5), (3, 5), (4, 5)])], &[]);

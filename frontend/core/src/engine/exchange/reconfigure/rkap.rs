@@ -130,8 +130,9 @@ mod tests {
     }
 
     /// RFC 2202 §2, test cases 1 to 5 and 7. Those with 16-byte keys use the same code as client keys.
+    // Covers SV-404, RFC 2202.
     #[test]
-    fn sv_404_hmac_md5_matches_rfc_2202_vectors() {
+    fn hmac_md5_matches_the_rfc_test_vectors() {
         let of = |key: [u8; 16], data: &[u8]| hex(&digest(&ClientKey(key), data));
         assert_eq!(
             of([0x0b; 16], b"Hi There"),
@@ -162,8 +163,9 @@ mod tests {
 
     /// The expected values come from Python's hmac and hashlib. Changing the derivation would invalidate every key
     /// that clients hold.
+    // Covers SV-402.
     #[test]
-    fn sv_402_key_is_derived_from_secret_server_and_client() {
+    fn key_is_derived_from_secret_server_and_client() {
         let keys = Keys::new(&ReconfigureSecret::new([7; 32]));
         let key = keys.of_client(&[0, 2, 0, 0, 0, 1, 1], &[0, 3, 0, 1, 2, 0, 0, 0, 0, 1]);
         assert_eq!(hex(&key.0), "fa8848d68d355000e049c3b9bb66083f");
@@ -186,8 +188,9 @@ mod tests {
         );
     }
 
+    // Covers SEC-07.
     #[test]
-    fn sec_07_keys_are_not_shown() {
+    fn keys_are_not_shown() {
         let keys = Keys::new(&ReconfigureSecret::new([0xab; 32]));
         let key = ClientKey([0xcd; KEY_LEN]);
         assert_eq!(

@@ -284,8 +284,11 @@ mod tests {
 
     #[test]
     fn request_is_deferred_if_offer_was_made_during_interruption() {
-        let (one, other, at) = (RelationshipId(1), RelationshipId(2), LocalTime::from_millis);
+        let one = RelationshipId(1);
+        let other = RelationshipId(2);
+        let at = LocalTime::from_millis;
         let mut offers = PartnerOffers::default();
+
         let mut should_defer =
             |now, relationship, client| offers.should_defer(at(now), at(0), relationship, client);
         assert!(!should_defer(10, one, 7), "it solicited before");
@@ -294,16 +297,19 @@ mod tests {
             "its Solicit was lost on the way here"
         );
         assert!(should_defer(8900, one, 8) && !should_defer(9000, one, 8));
+
         offers.record_solicit(one, 7);
         let mut should_defer =
             |now, relationship, client| offers.should_defer(at(now), at(0), relationship, client);
         assert!(should_defer(20, one, 7) && !should_defer(20, other, 7));
         assert!(should_defer(3100, one, 7) && !should_defer(7100, one, 7));
+
         offers.record_solicit(one, 7);
         assert!(
             offers.should_defer(at(8000), at(7900), one, 7),
             "a new Solicit restarts the delay"
         );
+
         offers.clear(at(13_000), one);
         assert!(
             !offers.chose_partner(one, 7) && !offers.should_defer(at(13_000), at(12_900), one, 7)

@@ -46,7 +46,8 @@ mod tests {
 
     #[test]
     fn oldest_entries_are_evicted() {
-        let (mut recent, half) = (RecentMap::default(), GENERATION_LEN as u64);
+        let mut recent = RecentMap::default();
+        let half = GENERATION_LEN as u64;
         for key in 0..3 * half {
             recent.insert(key, ());
         }

@@ -82,8 +82,9 @@ fn with_working_set() -> Fixture {
 }
 
 /// Otherwise the store, its hooks and its watches see the address assigned alone, and then renewed.
+// Covers R12.
 #[test]
-fn r12_a_request_records_no_lease_while_one_of_its_offers_awaits_the_working_set() {
+fn a_request_records_no_lease_while_one_of_its_offers_awaits_the_working_set() {
     let mut fx = with_working_set();
     let address = fx
         .send(Msg::solicit().na(1, &[]))
@@ -209,22 +210,26 @@ fn held_clients_are_served_in_order_as_ranges_arrive() {
     assert_eq!(fx.discarded(Discard::RangesDry), 2);
 }
 
+// Covers R7.
 #[test]
-fn r7_held_renewal_is_retried_after_reconnect() {
+fn held_renewal_is_retried_after_reconnect() {
     let mut fx = Fixture::new();
     fx.commit();
     fx.engine.disconnected(fx.now);
     let elsewhere = "2001:db8:1::1f00";
     assert!(fx.send(Msg::renew().na(1, &[elsewhere])).is_none());
+
     fx.wait(500);
     fx.to_store.clear();
     fx.resume();
+
     let is_query = |m: &ToStore| matches!(m, ToStore::Inquire(_) | ToStore::FetchClient { .. });
     // The query is sent after catching up, which ends when a new batch is acknowledged.
     let Some(ToStore::Batch(batch)) = fx.to_store.get(1) else {
         panic!("{:?}", fx.to_store)
     };
-    let (sequence, stamp) = (batch.sequence, fx.cluster_now());
+    let sequence = batch.sequence;
+    let stamp = fx.cluster_now();
     let outcome = leasehold_model::session::BatchOutcome {
         sequence,
         unseen: Default::default(),
@@ -234,12 +239,14 @@ fn r7_held_renewal_is_retried_after_reconnect() {
         refused: Vec::new(),
     };
     fx.event(StoreEvent::Batch(outcome));
+
     assert!(fx.to_store.iter().any(is_query), "{:?}", fx.to_store);
     assert!(fx.engine.status(fx.now).held_messages == 1);
 }
 
+// Covers SV-305.
 #[test]
-fn sv_305_empty_advertise_is_withheld_if_another_relationship_can_serve() {
+fn empty_advertise_is_withheld_if_another_relationship_can_serve() {
     let mut wire = network();
     wire.pools.push(pool(
         "p2",
@@ -277,8 +284,9 @@ fn sv_305_empty_advertise_is_withheld_if_another_relationship_can_serve() {
     );
 }
 
+// Covers SV-212.
 #[test]
-fn sv_212_every_ia_of_a_solicit_is_offered_a_lease_while_there_are_free_ones() {
+fn every_ia_of_a_solicit_is_offered_a_lease_while_there_are_free_ones() {
     for (kind, range_bits) in [
         (v1::IaKind::Pd, 0),
         (v1::IaKind::Pd, 2),
@@ -325,8 +333,9 @@ fn sv_212_every_ia_of_a_solicit_is_offered_a_lease_while_there_are_free_ones() {
 }
 
 /// The client's address came from another server, and its range is unowned.
+// Covers SV-344.
 #[test]
-fn sv_344_client_keeps_requested_address_if_free() {
+fn client_keeps_requested_address_if_free() {
     const HINT: &str = "2001:db8:1::1e07";
     for message in [Msg::solicit(), Msg::request(), Msg::rebind()] {
         let mut fx = Fixture::new();
@@ -379,8 +388,9 @@ fn hinted_range_is_requested_by_index() {
 }
 
 /// This frontend has addresses but no prefixes, and cannot request a range. Its partner may have prefixes.
+// Covers FO-904.
 #[test]
-fn fo_904_partial_answer_is_deferred_while_disconnected() {
+fn partial_answer_is_deferred_while_disconnected() {
     let mut fx = Fixture::loading("fe-a", network());
     fx.load_done();
     fx.grant(ADDRESSES, 0);
@@ -409,20 +419,20 @@ fn fo_904_partial_answer_is_deferred_while_disconnected() {
 fn exhausted_pool_caps_t1_at_30_minutes() {
     let mut wire = network();
     for pool in &mut wire.pools {
-        (
-            pool.preferred_lifetime_secs,
-            pool.valid_lifetime_secs,
-            pool.mclt_secs,
-        ) = (86_400, 172_800, 172_800);
+        pool.preferred_lifetime_secs = 86_400;
+        pool.valid_lifetime_secs = 172_800;
+        pool.mclt_secs = 172_800;
     }
     let mut fx = Fixture::loading("fe-a", wire);
     fx.load_done();
     fx.grant(ADDRESSES, 0);
     fx.pool_exhausted(PREFIXES);
+
     let reply = fx
         .send(Msg::request().na(1, &[]).pd(2, &[]))
         .expect("a Reply");
     assert_eq!(reply.pd().status, Some(status::NO_PREFIX_AVAIL));
+
     fx.commit();
     let address = reply.na().one().to_string();
     let reply = fx
@@ -432,8 +442,9 @@ fn exhausted_pool_caps_t1_at_30_minutes() {
 }
 
 /// After a crash, this frontend is granted no prefixes for a while, but its partner has a reserve.
+// Covers FO-202.
 #[test]
-fn fo_202_partial_answer_is_deferred_to_live_partner() {
+fn partial_answer_is_deferred_to_live_partner() {
     let mut fx = Fixture::loading("fe-a", network());
     fx.load_done();
     fx.grant(ADDRESSES, 0);
@@ -482,8 +493,9 @@ fn client_is_not_refused_while_the_store_has_yet_to_answer() {
     assert_eq!((offer.na().leases.len(), offer.pd().leases.len()), (1, 1));
 }
 
+// Covers SV-401.
 #[test]
-fn sv_401_a_lease_has_no_key_while_its_request_waits_for_another_lease() {
+fn a_lease_has_no_key_while_its_request_waits_for_another_lease() {
     let mut wire = network();
     wire.links[0].reconfigure = true;
     let mut fx = Fixture::loading("fe-a", wire);

@@ -20,8 +20,9 @@ fn with_other_servers(rapid_commit: bool) -> Fixture {
 const FOREIGN_ADDRESS: &str = "2001:db8:1::9999";
 const FOREIGN_PREFIX: &str = "2001:db8:aaaa::/56";
 
+// Covers SV-341.
 #[test]
-fn sv_341_a_known_ia_is_answered_as_in_a_renew() {
+fn a_known_ia_is_answered_as_in_a_renew() {
     let mut fx = Fixture::new();
     fx.lease("2001:db8:1::1810", DUID, 1, LeaseState::Active);
     let reply = fx
@@ -34,8 +35,9 @@ fn sv_341_a_known_ia_is_answered_as_in_a_renew() {
     assert_eq!(reply.na().lifetimes_of("2001:db8:77::1"), Some((0, 0)));
 }
 
+// Covers SV-342.
 #[test]
-fn sv_342_trap_7_unknown_off_link_address_is_withdrawn() {
+fn unknown_off_link_address_is_withdrawn() {
     let mut fx = Fixture::new();
     let reply = fx
         .send(Msg::rebind().na(1, &["2001:db8:77::1"]))
@@ -44,8 +46,9 @@ fn sv_342_trap_7_unknown_off_link_address_is_withdrawn() {
     assert_eq!(reply.na().status, None, "NotOnLink is not for a Rebind");
 }
 
+// Covers SV-343.
 #[test]
-fn sv_343_sole_server_creates_bindings() {
+fn sole_server_creates_bindings() {
     for client in [
         Msg::rebind().na(1, &["2001:db8:1::1042"]),
         Msg::rebind().na(1, &[]),
@@ -64,8 +67,9 @@ fn sv_343_sole_server_creates_bindings() {
 }
 
 /// What ISC's `dhclient -N` followed by `dhclient -N -P` sends.
+// Covers SV-343, SV-335.
 #[test]
-fn sv_343_sv_335_a_client_with_an_address_gets_a_prefix_by_its_rebind() {
+fn a_client_with_an_address_gets_a_prefix_by_its_rebind() {
     let mut fx = Fixture::new();
     let leased = fx
         .send(Msg::request().na(1, &[]))
@@ -101,8 +105,9 @@ fn sv_343_sv_335_a_client_with_an_address_gets_a_prefix_by_its_rebind() {
     assert_eq!(reply.pd().one(), prefix(hinted));
 }
 
+// Covers SV-334, SV-343.
 #[test]
-fn sv_334_sv_343_exhaustion_status_is_inside_ia() {
+fn exhaustion_status_is_inside_ia() {
     let mut fx = Fixture::loading("fe-a", network());
     fx.load_done();
     fx.pool_exhausted(ADDRESSES);
@@ -110,8 +115,9 @@ fn sv_334_sv_343_exhaustion_status_is_inside_ia() {
     assert_eq!(reply.na().status, Some(status::NO_ADDRS_AVAIL));
 }
 
+// Covers SV-344.
 #[test]
-fn sv_344_on_link_lease_outside_pools_is_not_withdrawn() {
+fn on_link_lease_outside_pools_is_not_withdrawn() {
     let mut fx = Fixture::new();
     let reply = fx
         .send(
@@ -153,8 +159,9 @@ fn sv_344_on_link_lease_outside_pools_is_not_withdrawn() {
     }
 }
 
+// Covers SV-343, SV-344.
 #[test]
-fn sv_343_sv_344_other_servers_leases_are_ignored() {
+fn other_servers_leases_are_ignored() {
     for rapid_commit in [false, true] {
         let mut fx = with_other_servers(rapid_commit);
         assert!(
@@ -183,8 +190,9 @@ fn sv_343_sv_344_other_servers_leases_are_ignored() {
     assert_eq!((reply.ias.len(), reply.pd().leases.len()), (1, 1));
 }
 
+// Covers SV-341, SV-342.
 #[test]
-fn sv_341_sv_342_prefix_of_another_link_is_always_withdrawn() {
+fn prefix_of_another_link_is_always_withdrawn() {
     let mut wire = network();
     wire.pools.push(pool(
         "p2",
@@ -223,8 +231,9 @@ fn sv_341_sv_342_prefix_of_another_link_is_always_withdrawn() {
     );
 }
 
+// Covers SV-343.
 #[test]
-fn sv_343_new_binding_on_shared_link_requires_rapid_commit() {
+fn new_binding_on_shared_link_requires_rapid_commit() {
     let reply = with_other_servers(true)
         .send(Msg::rebind().na(1, &["2001:db8:1::1042"]))
         .expect("a Reply");
@@ -240,8 +249,9 @@ fn sv_343_new_binding_on_shared_link_requires_rapid_commit() {
     );
 }
 
+// Covers SV-344.
 #[test]
-fn sv_344_no_answer_for_possibly_unreported_lease() {
+fn no_answer_for_possibly_unreported_lease() {
     for mut fx in [
         Fixture::new(),
         with_other_servers(false),
@@ -256,8 +266,9 @@ fn sv_344_no_answer_for_possibly_unreported_lease() {
     }
 }
 
+// Covers SV-343.
 #[test]
-fn sv_343_disconnected_frontend_never_sends_no_binding() {
+fn disconnected_frontend_never_sends_no_binding() {
     let mut fx = with_other_servers(false);
     fx.engine.disconnected(fx.now);
     assert!(fx.send(Msg::rebind().na(1, &[])).is_none());
@@ -271,8 +282,9 @@ fn sv_343_disconnected_frontend_never_sends_no_binding() {
         .one();
 }
 
+// Covers SV-341.
 #[test]
-fn sv_341_another_clients_lease_is_withdrawn() {
+fn another_clients_lease_is_withdrawn() {
     let mut fx = Fixture::new();
     fx.lease("2001:db8:1::1810", OTHER_DUID, 1, LeaseState::Active);
     let reply = fx
@@ -281,8 +293,9 @@ fn sv_341_another_clients_lease_is_withdrawn() {
     assert_eq!(reply.na().lifetimes_of("2001:db8:1::1810"), Some((0, 0)));
 }
 
+// Covers SV-342.
 #[test]
-fn sv_342_a_rebind_without_an_ia_gets_no_answer() {
+fn a_rebind_without_an_ia_gets_no_answer() {
     let mut fx = Fixture::new();
     assert!(fx.send(Msg::rebind()).is_none());
     assert_eq!(fx.discarded(Discard::NothingToSay), 1);

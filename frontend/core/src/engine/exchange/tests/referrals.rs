@@ -79,8 +79,9 @@ fn leases_in_flight(fx: &mut Fixture) -> usize {
     counts.sum()
 }
 
+// Covers FO-910.
 #[test]
-fn fo_910_no_timeout_lets_a_frontend_replace_the_offer_of_a_live_partner() {
+fn no_timeout_lets_a_frontend_replace_the_offer_of_a_live_partner() {
     let mut fx = standby();
     for elapsed_ms in [3000, 7000, 15_000] {
         assert_eq!(take_referrals(&mut fx).len(), 1);
@@ -92,8 +93,9 @@ fn fo_910_no_timeout_lets_a_frontend_replace_the_offer_of_a_live_partner() {
     assert_eq!(fx.liveness("fe-a", false).len(), 1);
 }
 
+// Covers FO-910.
 #[test]
-fn fo_910_taken_offer_is_replaced_by_its_owner() {
+fn taken_offer_is_replaced_by_its_owner() {
     let mut fx = standby();
     fx.lease(OFFERED, OTHER_DUID, 1, LeaseState::Active);
     fx.lease(SUBSTITUTE, DUID, 1, LeaseState::Active);
@@ -102,8 +104,9 @@ fn fo_910_taken_offer_is_replaced_by_its_owner() {
     assert_eq!(replies[0].na().one(), prefix(SUBSTITUTE));
 }
 
+// Covers FO-110.
 #[test]
-fn fo_110_older_release_answers_a_referral_with_a_record_or_a_denial() {
+fn older_release_answers_a_referral_with_a_record_or_a_denial() {
     let mut fx = standby();
     fx.lease(OFFERED, DUID, 1, LeaseState::Active);
     assert_eq!(fx.engine.counters().replies, 1);
@@ -114,8 +117,9 @@ fn fo_110_older_release_answers_a_referral_with_a_record_or_a_denial() {
     assert_ne!(replies[0].na().one(), prefix(OFFERED));
 }
 
+// Covers FO-910.
 #[test]
-fn fo_910_owner_completes_a_referral_after_its_one_lease_is_committed() {
+fn owner_completes_a_referral_after_its_one_lease_is_committed() {
     for has_answered in [false, true] {
         for is_taken in [false, true] {
             let (mut fx, referral) = owner();
@@ -137,8 +141,9 @@ fn fo_910_owner_completes_a_referral_after_its_one_lease_is_committed() {
     }
 }
 
+// Covers FO-201.
 #[test]
-fn fo_201_disconnected_frontend_replaces_an_offer_after_five_seconds() {
+fn disconnected_frontend_replaces_an_offer_after_five_seconds() {
     let mut fx = standby();
     fx.engine.disconnected(fx.now);
     assert!(fx.wait(1800).is_empty());
@@ -148,8 +153,9 @@ fn fo_201_disconnected_frontend_replaces_an_offer_after_five_seconds() {
     assert!(fx.send(request(5000)).is_some());
 }
 
+// Covers SV-302.
 #[test]
-fn sv_302_standby_answers_rapid_commit_with_an_advertise_until_it_knows_the_lease() {
+fn standby_answers_rapid_commit_with_an_advertise_until_it_knows_the_lease() {
     let mut wire = network();
     wire.links[0].rapid_commit = true;
     let mut fx = Fixture::with("fe-b", wire);

@@ -107,8 +107,9 @@ fn offered(fx: &mut Fixture, hint: &str) -> leasehold_proto::types::Prefix {
         .one()
 }
 
+// Covers SV-381.
 #[test]
-fn sv_381_registration_is_recorded_and_answered_at_registered_address() {
+fn registration_is_recorded_and_answered_at_registered_address() {
     let mut fx = Fixture::with("fe-a", registration_network());
     let message = Msg::bare(msg::ADDR_REG_INFORM)
         .xid([7, 8, 9])
@@ -166,8 +167,9 @@ fn sv_381_registration_is_recorded_and_answered_at_registered_address() {
     assert!(updates(&mut fx).is_empty(), "there is nothing to end");
 }
 
+// Covers SV-381.
 #[test]
-fn sv_381_a_relayed_registration_goes_back_through_the_relay() {
+fn a_relayed_registration_goes_back_through_the_relay() {
     let mut fx = Fixture::with("fe-a", registration_network());
     let from = |peer: &str| {
         let mut bytes = relayed(
@@ -209,8 +211,9 @@ fn sv_381_a_relayed_registration_goes_back_through_the_relay() {
     );
 }
 
+// Covers SV-381.
 #[test]
-fn sv_381_invalid_registrations_are_discarded_by_reason() {
+fn invalid_registrations_are_discarded_by_reason() {
     let mut fx = Fixture::with("fe-a", registration_network());
     let bare = || Msg::bare(msg::ADDR_REG_INFORM);
     let twice = inform(SLAAC_ADDR, 60).opt(opt::IA_ADDR, &ia_addr("2001:db8:1::abce", 60));
@@ -252,8 +255,9 @@ fn sv_381_invalid_registrations_are_discarded_by_reason() {
     assert!(updates(&mut fx).is_empty());
 }
 
+// Covers SV-381.
 #[test]
-fn sv_381_an_address_of_another_link_or_a_leased_one_is_dropped() {
+fn an_address_of_another_link_or_a_leased_one_is_dropped() {
     let mut fx = Fixture::with("fe-a", registration_network());
     for elsewhere in ["2001:db8:2::7", "2001:db8:77::7", "fe80::c"] {
         assert!(send(&mut fx, elsewhere, inform(elsewhere, 60)).is_none());
@@ -271,8 +275,9 @@ fn sv_381_an_address_of_another_link_or_a_leased_one_is_dropped() {
     assert_eq!(off.discarded(Discard::RegistrationOff), 1);
 }
 
+// Covers SV-381.
 #[test]
-fn sv_381_an_address_in_its_own_clients_prefix_is_accepted() {
+fn an_address_in_its_own_clients_prefix_is_accepted() {
     let mut fx = Fixture::with("fe-a", registration_network());
     let inside = "2001:db8:8000:100::7";
     fx.lease("2001:db8:8000:100::/56", DUID, 1, LeaseState::Active);
@@ -297,8 +302,9 @@ fn sv_381_an_address_in_its_own_clients_prefix_is_accepted() {
     assert!(updates(&mut fx).is_empty());
 }
 
+// Covers SV-381.
 #[test]
-fn sv_381_outcomes_are_logged_without_duids() {
+fn outcomes_are_logged_without_duids() {
     use crate::engine::leases::RegistrationOutcome::{Leased, OffLink, Registered, TakenOver};
     fn inform_from(duid: &[u8], address: &str, xid: [u8; 3]) -> Msg {
         Msg::bare(msg::ADDR_REG_INFORM)
@@ -368,8 +374,9 @@ fn sv_381_outcomes_are_logged_without_duids() {
     assert_eq!(fx.engine.take_registration_log(), (vec![], 0));
 }
 
+// Covers SV-381.
 #[test]
-fn sv_381_registered_address_is_not_assigned() {
+fn registered_address_is_not_assigned() {
     let mut fx = Fixture::with("fe-a", registration_network());
     assert_eq!(offered(&mut fx, POOLED), prefix(POOLED), "free before");
     send(&mut fx, POOLED, inform(POOLED, 60)).expect("an Addr-reg-reply");
@@ -394,8 +401,9 @@ fn sv_381_registered_address_is_not_assigned() {
     );
 }
 
+// Covers SV-381.
 #[test]
-fn sv_381_store_state_wins_until_client_registers_again() {
+fn store_state_wins_until_client_registers_again() {
     let mut fx = Fixture::with("fe-a", registration_network());
     send(&mut fx, POOLED, inform(POOLED, 60)).expect("an Addr-reg-reply");
     assert_eq!(updates(&mut fx).len(), 1);
@@ -408,8 +416,9 @@ fn sv_381_store_state_wins_until_client_registers_again() {
     assert_ne!(offered(&mut fx, POOLED), prefix(POOLED));
 }
 
+// Covers SV-381.
 #[test]
-fn sv_381_client_limit_evicts_least_recent_registration() {
+fn client_limit_evicts_least_recent_registration() {
     let mut wire = registration_network();
     // This test exceeds the per-client rate limit.
     wire.limits = Some(v1::Limits {
@@ -417,6 +426,7 @@ fn sv_381_client_limit_evicts_least_recent_registration() {
         ..v1::Limits::default()
     });
     let mut fx = Fixture::with("fe-a", wire);
+
     let register = |fx: &mut Fixture, n: u8, duid: &[u8]| {
         let address = format!("2001:db8:1::beef:{n:x}");
         let message = Msg::bare(msg::ADDR_REG_INFORM)
@@ -436,25 +446,26 @@ fn sv_381_client_limit_evicts_least_recent_registration() {
                 valid_until,
                 extra,
             } = update.clone();
-            let (since, epoch, version) = (ClusterTime::ZERO, Epoch(EPOCH), LogIndex(fx.index));
             let record = Registration {
                 address,
                 link,
                 duid,
                 valid_until,
-                since,
-                epoch,
-                version,
+                since: ClusterTime::ZERO,
+                epoch: Epoch(EPOCH),
+                version: LogIndex(fx.index),
                 extra,
             };
             fx.event(StoreEvent::Registration(Arc::new(record)));
         }
         reported
     };
+
     for n in 0..32 {
         assert!(register(&mut fx, n, DUID), "four times its eight leases");
         assert_eq!(stored(&mut fx).len(), 1);
     }
+
     // The first address is registered again, so it is the newest.
     assert!(register(&mut fx, 0, DUID));
     stored(&mut fx);
@@ -466,6 +477,7 @@ fn sv_381_client_limit_evicts_least_recent_registration() {
         .map(|u| u.address)
         .collect();
     assert_eq!((reported.len(), ended), (3, vec![address(1)]));
+
     // Registrations that were never reported are evicted without an update.
     fx.engine.disconnected(fx.now);
     assert!((100..200).all(|n| register(&mut fx, n, DUID)));
@@ -478,8 +490,9 @@ fn sv_381_client_limit_evicts_least_recent_registration() {
     assert_eq!((reported.len(), active), (64, 32));
 }
 
+// Covers SV-381.
 #[test]
-fn sv_381_registration_support_is_advertised() {
+fn registration_support_is_advertised() {
     let mut fx = Fixture::with("fe-a", registration_network());
     let offers = |answer: Option<Response>| {
         answer
@@ -507,8 +520,9 @@ fn sv_381_registration_support_is_advertised() {
     assert_eq!(offers(answer), None);
 }
 
+// Covers SV-381.
 #[test]
-fn sv_381_nothing_is_registered_before_leases_are_known() {
+fn nothing_is_registered_before_leases_are_known() {
     let mut fx = Fixture::loading("fe-a", registration_network());
     assert!(send(&mut fx, SLAAC_ADDR, inform(SLAAC_ADDR, 60)).is_none());
     assert_eq!(fx.discarded(Discard::RegistrationNotNow), 1);
@@ -516,8 +530,9 @@ fn sv_381_nothing_is_registered_before_leases_are_known() {
     assert!(send(&mut fx, SLAAC_ADDR, inform(SLAAC_ADDR, 60)).is_some());
 }
 
+// Covers SV-381.
 #[test]
-fn sv_381_registration_fails_over_to_partner() {
+fn registration_fails_over_to_partner() {
     let mut fx = Fixture::with("fe-b", registration_network());
     assert!(send(&mut fx, SLAAC_ADDR, inform(SLAAC_ADDR, 60)).is_none());
     let late = fx.liveness("fe-a", false);
@@ -529,8 +544,9 @@ fn sv_381_registration_fails_over_to_partner() {
     assert_eq!(updates(&mut fx).len(), 1);
 }
 
+// Covers SV-381.
 #[test]
-fn sv_381_new_session_resends_in_flight_registrations() {
+fn new_session_resends_in_flight_registrations() {
     let mut fx = Fixture::with("fe-a", registration_network());
     send(&mut fx, SLAAC_ADDR, inform(SLAAC_ADDR, 60)).expect("an Addr-reg-reply");
     registration_event(&mut fx, POOLED, 60);
@@ -566,8 +582,9 @@ fn sv_381_new_session_resends_in_flight_registrations() {
     );
 }
 
+// Covers SV-381.
 #[test]
-fn sv_381_only_last_in_flight_update_is_resent() {
+fn only_last_in_flight_update_is_resent() {
     let mut fx = Fixture::with("fe-a", registration_network());
     let xids = [
         (60, [1, 1, 1]),
@@ -594,8 +611,9 @@ fn sv_381_only_last_in_flight_update_is_resent() {
     assert_eq!(reported, [ClusterTime::ZERO], "the client has ended it");
 }
 
+// Covers SV-381.
 #[test]
-fn sv_381_link_is_selected_by_interface_not_address() {
+fn link_is_selected_by_interface_not_address() {
     let mut wire = registration_network();
     wire.links[1].register_addresses = true;
     wire.pools.push(pool(
@@ -628,8 +646,9 @@ fn sv_381_link_is_selected_by_interface_not_address() {
     assert_eq!(updates(&mut fx)[0].link, LinkId(2));
 }
 
+// Covers SV-381.
 #[test]
-fn sv_381_address_registered_before_grant_is_not_counted_as_free() {
+fn address_registered_before_grant_is_not_counted_as_free() {
     let mut fx = Fixture::with("fe-a", registration_network());
     let free = |fx: &Fixture| fx.engine.status(fx.now).leases.pools[0].slots_free;
     let before = free(&fx);
@@ -640,8 +659,9 @@ fn sv_381_address_registered_before_grant_is_not_counted_as_free() {
     assert_eq!(free(&fx), before + 256);
 }
 
+// Covers SV-381.
 #[test]
-fn sv_381_registrations_are_dropped_during_shutdown() {
+fn registrations_are_dropped_during_shutdown() {
     let mut fx = Fixture::with("fe-a", registration_network());
     fx.commit();
     fx.engine.begin_stop(fx.now);
@@ -649,8 +669,9 @@ fn sv_381_registrations_are_dropped_during_shutdown() {
     assert_eq!(fx.discarded(Discard::RegistrationNotNow), 1);
 }
 
+// Covers SV-381.
 #[test]
-fn sv_381_an_earlier_lease_is_not_offered_while_its_address_is_registered() {
+fn an_earlier_lease_is_not_offered_while_its_address_is_registered() {
     for state in [LeaseState::Active, LeaseState::Released] {
         let mut fx = Fixture::with("fe-a", registration_network());
         send(&mut fx, POOLED, inform(POOLED, 60)).expect("an Addr-reg-reply");

@@ -64,8 +64,9 @@ fn a_relay_without_a_link_is_reported_until_it_falls_silent() {
     );
 }
 
+// Covers SEC-05.
 #[test]
-fn sec_05_unlisted_interface_refuses_relays() {
+fn unlisted_interface_refuses_relays() {
     let mut fx = Fixture::new();
     fx.engine
         .set_interfaces(vec![interface(1, Some("lan"), true)]);
@@ -96,8 +97,9 @@ fn sec_05_unlisted_interface_refuses_relays() {
     );
 }
 
+// Covers SEC-05.
 #[test]
-fn sec_05_empty_interface_list_accepts_relays_anywhere() {
+fn empty_interface_list_accepts_relays_anywhere() {
     let mut fx = Fixture::new();
     fx.engine.set_interfaces(vec![]);
     assert!(
@@ -106,8 +108,9 @@ fn sec_05_empty_interface_list_accepts_relays_anywhere() {
     );
 }
 
+// Covers SEC-04.
 #[test]
-fn sec_04_listed_relays_are_accepted_except_on_client_only_interfaces() {
+fn listed_relays_are_accepted_except_on_client_only_interfaces() {
     let mut wire = network();
     let relays = prefix("2001:db8:ff::/64");
     wire.relays = vec![v1::Prefix {
@@ -146,8 +149,9 @@ fn sec_04_listed_relays_are_accepted_except_on_client_only_interfaces() {
     );
 }
 
+// Covers SEC-05.
 #[test]
-fn sec_05_relay_with_existing_leases_is_still_accepted() {
+fn relay_with_existing_leases_is_still_accepted() {
     let mut fx = Fixture::new();
     fx.engine
         .set_interfaces(vec![interface(1, Some("lan"), false)]);
@@ -181,8 +185,9 @@ fn sec_05_relay_with_existing_leases_is_still_accepted() {
     );
 }
 
+// Covers SV-155.
 #[test]
-fn sv_155_unknown_link_address_is_reported_once() {
+fn unknown_link_address_is_reported_once() {
     let mut fx = Fixture::new();
     for _ in 0..3 {
         assert!(
@@ -207,8 +212,9 @@ fn sv_155_unknown_link_address_is_reported_once() {
     assert_eq!(reasons(&mut fx), [no_link("2001:db8:4::1")]);
 }
 
+// Covers SEC-06.
 #[test]
-fn sec_06_relay_reports_are_bounded() {
+fn relay_reports_are_bounded() {
     let mut fx = Fixture::new();
     fx.engine
         .set_interfaces(vec![interface(1, Some("lan"), false)]);
@@ -225,8 +231,9 @@ fn sec_06_relay_reports_are_bounded() {
     assert_eq!(fx.discarded(Discard::RelayNotAllowed), 2000);
 }
 
+// Covers SEC-05.
 #[test]
-fn sec_05_warns_of_relay_spoofing_unless_relay_list_prevents_it() {
+fn warns_of_relay_spoofing_unless_relay_list_prevents_it() {
     let mut fx = Fixture::new();
     let open = |fx: &Fixture| fx.engine.interfaces_open_to_clients();
     fx.engine.set_interfaces(vec![
@@ -236,12 +243,14 @@ fn sec_05_warns_of_relay_spoofing_unless_relay_list_prevents_it() {
     ]);
     assert_eq!(open(&fx), ["eth1"]);
     assert!(fx.engine.survival_budget(fx.now).warnings[0].contains("interface eth1"));
+
     for (allowed, is_open) in [
         ("2001:db8:ff::/64", false),
         ("2001:db8:1::/48", true),
         ("fe80::/64", true),
     ] {
-        let (mut wire, allowed) = (network(), prefix(allowed));
+        let mut wire = network();
+        let allowed = prefix(allowed);
         wire.relays = vec![v1::Prefix {
             address: allowed.ip().octets().to_vec(),
             length_bits: allowed.len_bits().into(),

@@ -4,8 +4,9 @@ use super::{Fixture, Msg, relayed};
 use crate::codec::wire::{SERVER_PORT, msg, opt};
 use leasehold_model::session::ToStore;
 
+// Covers SV-171, SV-172, SV-173.
 #[test]
-fn sv_171_sv_172_sv_173_trap_6_each_level_is_mirrored_with_its_own_options() {
+fn each_level_is_mirrored_with_its_own_options() {
     let mut fx = Fixture::new();
     let inner = relayed(
         "2001:db8:1::1",
@@ -60,8 +61,9 @@ fn sv_171_sv_172_sv_173_trap_6_each_level_is_mirrored_with_its_own_options() {
     answer.na().one();
 }
 
+// Covers SV-103.
 #[test]
-fn sv_103_without_option_135_the_answer_goes_to_port_547() {
+fn without_option_135_the_answer_goes_to_port_547() {
     let mut fx = Fixture::new();
     let message = relayed("2001:db8:1::1", &[], Msg::solicit().na(1, &[]));
     let answer = fx
@@ -70,8 +72,9 @@ fn sv_103_without_option_135_the_answer_goes_to_port_547() {
     assert_eq!(answer.to.port, SERVER_PORT);
 }
 
+// Covers SV-174.
 #[test]
-fn sv_174_an_echo_request_gets_back_even_unknown_options() {
+fn an_echo_request_gets_back_even_unknown_options() {
     let mut fx = Fixture::new();
     let echo_codes = [0, 37, 0x7f, 0xff, 0, 18];
     let options: [(u16, &[u8]); 4] = [
@@ -92,8 +95,9 @@ fn sv_174_an_echo_request_gets_back_even_unknown_options() {
     assert_eq!(echoed, [opt::INTERFACE_ID, opt::REMOTE_ID, 0x7fff]);
 }
 
+// Covers SV-175.
 #[test]
-fn sv_175_nine_levels_and_more_are_served() {
+fn nine_levels_and_more_are_served() {
     let mut fx = Fixture::new();
     let mut message = relayed("2001:db8:1::1", &[], Msg::solicit().na(1, &[]));
     for _ in 1..12 {
@@ -117,8 +121,9 @@ fn supplied(options: &[(u16, &[u8])]) -> Vec<u8> {
     each.collect()
 }
 
+// Covers SV-176.
 #[test]
-fn sv_176_allowed_relay_supplied_options_rank_after_ours_innermost_first() {
+fn allowed_relay_supplied_options_rank_after_ours_innermost_first() {
     let mut wire = super::fixture::network();
     wire.relay_supplied = vec![65, opt::DNS_SERVERS.into(), 31];
     let mut fx = Fixture::with("fe-a", wire);
@@ -161,8 +166,9 @@ fn sv_176_allowed_relay_supplied_options_rank_after_ours_innermost_first() {
     );
 }
 
+// Covers SV-109, SV-176.
 #[test]
-fn sv_109_sv_176_first_relay_supplied_singleton_wins() {
+fn first_relay_supplied_singleton_wins() {
     let mut wire = super::fixture::network();
     wire.relay_supplied = vec![17, 65, opt::NTP_SERVER.into()];
     let mut fx = Fixture::with("fe-a", wire);
@@ -201,8 +207,9 @@ fn sv_109_sv_176_first_relay_supplied_singleton_wins() {
     );
 }
 
+// Covers SV-176, SV-203.
 #[test]
-fn sv_176_sv_203_relays_cannot_supply_unrequestable_options() {
+fn relays_cannot_supply_unrequestable_options() {
     let mut wire = super::fixture::network();
     wire.relay_supplied = vec![14, opt::DNS_SERVERS.into()];
     leasehold_model::network::fill_defaults(&mut wire);
@@ -214,8 +221,9 @@ fn sv_176_sv_203_relays_cannot_supply_unrequestable_options() {
     );
 }
 
+// Covers SV-111, SV-176.
 #[test]
-fn sv_111_sv_176_truncated_relay_supplied_option_discards_message() {
+fn truncated_relay_supplied_option_discards_message() {
     let mut fx = Fixture::new();
     let cut = &supplied(&[(65, b"abc")])[..5];
     assert!(
@@ -229,8 +237,9 @@ fn sv_111_sv_176_truncated_relay_supplied_option_discards_message() {
     assert_eq!(fx.discarded(crate::codec::Discard::TruncatedOption), 1);
 }
 
+// Covers SV-177.
 #[test]
-fn sv_177_relayed_message_type_is_validated() {
+fn relayed_message_type_is_validated() {
     use crate::codec::Discard;
     let mut fx = Fixture::new();
     for (kind, reason) in [
@@ -248,8 +257,9 @@ fn sv_177_relayed_message_type_is_validated() {
     }
 }
 
+// Covers LQ-07.
 #[test]
-fn lq_07_relay_path_is_recorded() {
+fn relay_path_is_recorded() {
     let mut fx = Fixture::new();
     fx.to_store.clear();
     let inner = relayed(

@@ -26,8 +26,9 @@ fn was_reported(fx: &Fixture, address: &str, kind: UpdateKind) -> bool {
     })
 }
 
+// Covers SV-361.
 #[test]
-fn sv_361_trap_9_success_at_the_top_and_only_unbound_ias_listed() {
+fn release_gets_success_and_lists_only_unbound_ias() {
     let mut fx = Fixture::new();
     let leased = fx
         .send(Msg::request().na(1, &[]))
@@ -66,8 +67,9 @@ fn sv_361_trap_9_success_at_the_top_and_only_unbound_ias_listed() {
     assert!(was_reported(&fx, &leased, UpdateKind::Release));
 }
 
+// Covers SV-361.
 #[test]
-fn sv_361_retransmitted_release_gets_same_answer() {
+fn retransmitted_release_gets_same_answer() {
     let mut fx = Fixture::new();
     let leased = fx
         .send(Msg::request().na(1, &[]))
@@ -80,8 +82,9 @@ fn sv_361_retransmitted_release_gets_same_answer() {
     assert_eq!((first.ias.len(), again.ias.len()), (0, 0));
 }
 
+// Covers SV-362.
 #[test]
-fn sv_362_only_leases_of_that_client_and_ia_are_freed() {
+fn only_leases_of_that_client_and_ia_are_freed() {
     let mut fx = Fixture::new();
     fx.lease("2001:db8:1::1810", OTHER_DUID, 1, LeaseState::Active);
     fx.lease("2001:db8:1::1811", DUID, 2, LeaseState::Active);
@@ -104,8 +107,9 @@ fn sv_362_only_leases_of_that_client_and_ia_are_freed() {
     }
 }
 
+// Covers SV-371.
 #[test]
-fn sv_371_declined_addresses_leave_the_binding_and_are_quarantined() {
+fn declined_addresses_leave_the_binding_and_are_quarantined() {
     let mut fx = Fixture::new();
     let leased = fx
         .send(Msg::request().na(1, &[]))
@@ -140,8 +144,9 @@ fn sv_371_declined_addresses_leave_the_binding_and_are_quarantined() {
     assert_ne!(next.na().one().to_string(), leased);
 }
 
+// Covers SV-363.
 #[test]
-fn sv_363_client_gets_same_lease_after_release() {
+fn client_gets_same_lease_after_release() {
     let mut fx = Fixture::new();
     let leased = fx
         .send(Msg::request().na(1, &[]))

@@ -83,8 +83,9 @@ fn successor(leases: &[(Prefix, u32, u32)], old: &str) -> Prefix {
     *new
 }
 
+// Covers PD-14.
 #[test]
-fn pd_14_old_lease_is_replaced_and_left_to_expire() {
+fn old_lease_is_replaced_and_left_to_expire() {
     for is_rebind in [false, true] {
         let mut fx = Fixture::new();
         let (address, delegated) = with_leases(&mut fx);
@@ -116,8 +117,9 @@ fn pd_14_old_lease_is_replaced_and_left_to_expire() {
 
 /// systemd-networkd also drops its prefix when its address expires. T1 shrinks with each renewal, in case a
 /// replacement becomes available.
+// Covers PD-14.
 #[test]
-fn pd_14_an_address_without_a_successor_is_withdrawn_before_it_ends() {
+fn an_address_without_a_successor_is_withdrawn_before_it_ends() {
     let mut fx = Fixture::new();
     let (address, delegated) = with_leases(&mut fx);
     let mut wire = network();
@@ -127,7 +129,9 @@ fn pd_14_an_address_without_a_successor_is_withdrawn_before_it_ends() {
     wire.relationships[0].pools = vec!["p1".into()];
     fx.commit();
     fx.event(StoreEvent::Network(validated(wire)));
-    let (mut returned, mut t1) = (Vec::new(), 1500);
+
+    let mut returned = Vec::new();
+    let mut t1 = 1500;
     while returned.last() != Some(&0) {
         fx.wait(u64::from(t1) * 1000);
         let reply = fx.send(renew(&[&address], &[&delegated])).expect("a Reply");
@@ -142,6 +146,7 @@ fn pd_14_an_address_without_a_successor_is_withdrawn_before_it_ends() {
         returned.push(valid);
         fx.commit();
     }
+
     assert!(
         matches!(returned[..], [2490..=2500, 990..=1000, .., 0]) && returned.len() < 8,
         "{returned:?}"
@@ -149,8 +154,9 @@ fn pd_14_an_address_without_a_successor_is_withdrawn_before_it_ends() {
     assert_eq!(t1, 1500);
 }
 
+// Covers PD-14.
 #[test]
-fn pd_14_successor_is_stable_and_old_lease_is_never_extended() {
+fn successor_is_stable_and_old_lease_is_never_extended() {
     let mut fx = Fixture::new();
     let (address, delegated) = with_leases(&mut fx);
     replace_pools(&mut fx, true);
@@ -182,8 +188,9 @@ fn pd_14_successor_is_stable_and_old_lease_is_never_extended() {
     assert_eq!(returned, new);
 }
 
+// Covers PD-14.
 #[test]
-fn pd_14_restarted_client_gets_lease_from_new_pool() {
+fn restarted_client_gets_lease_from_new_pool() {
     let mut fx = Fixture::new();
     let (address, _) = with_leases(&mut fx);
     replace_pools(&mut fx, true);
@@ -202,8 +209,9 @@ fn pd_14_restarted_client_gets_lease_from_new_pool() {
     );
 }
 
+// Covers PD-14.
 #[test]
-fn pd_14_renewal_is_dropped_while_new_pool_awaits_ranges() {
+fn renewal_is_dropped_while_new_pool_awaits_ranges() {
     let mut fx = Fixture::new();
     let (address, delegated) = with_leases(&mut fx);
     replace_pools(&mut fx, false);
@@ -226,8 +234,9 @@ fn pd_14_renewal_is_dropped_while_new_pool_awaits_ranges() {
     );
 }
 
+// Covers PD-14.
 #[test]
-fn pd_14_lease_limit_does_not_block_successor() {
+fn lease_limit_does_not_block_successor() {
     let mut wire = network();
     wire.limits = Some(v1::Limits {
         leases_per_client: Some(1),
@@ -252,8 +261,9 @@ fn pd_14_lease_limit_does_not_block_successor() {
     successor(&reply.na().leases, &leased);
 }
 
+// Covers PD-14.
 #[test]
-fn pd_14_a_pool_that_comes_back_as_the_same_generation_is_extended_again() {
+fn a_pool_that_comes_back_as_the_same_generation_is_extended_again() {
     let mut fx = Fixture::new();
     let (address, delegated) = with_leases(&mut fx);
     replace_pools(&mut fx, true);
@@ -269,8 +279,9 @@ fn pd_14_a_pool_that_comes_back_as_the_same_generation_is_extended_again() {
     assert_eq!(reply.pd().lifetimes_of(&delegated), Some((3000, 4000)));
 }
 
+// Covers R9.
 #[test]
-fn r9_old_lease_is_released_once_client_stops_listing_it() {
+fn old_lease_is_released_once_client_stops_listing_it() {
     let mut fx = Fixture::new();
     let (address, delegated) = with_leases(&mut fx);
     replace_pools(&mut fx, true);

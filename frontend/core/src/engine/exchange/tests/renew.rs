@@ -10,8 +10,9 @@ use leasehold_proto::lease::{Lease, LeaseState};
 use leasehold_proto::types::{Epoch, IaKind, LogIndex, PoolId};
 use std::sync::Arc;
 
+// Covers SV-331, FO-104.
 #[test]
-fn sv_331_fo_104_partners_lease_is_extended() {
+fn partners_lease_is_extended() {
     let mut fx = Fixture::new();
     fx.lease("2001:db8:1::1810", DUID, 1, LeaseState::Active);
     let reply = fx
@@ -25,8 +26,9 @@ fn sv_331_fo_104_partners_lease_is_extended() {
     assert_eq!((reply.na().t1, reply.na().t2), (1500, 2400));
 }
 
+// Covers SV-332.
 #[test]
-fn sv_332_trap_2_off_link_lease_gets_zero_lifetimes_without_status() {
+fn off_link_lease_gets_zero_lifetimes_without_status() {
     let mut fx = Fixture::new();
     let leased = fx
         .send(Msg::request().na(1, &[]))
@@ -50,8 +52,9 @@ fn sv_332_trap_2_off_link_lease_gets_zero_lifetimes_without_status() {
 }
 
 /// dhclient, dhcpcd and odhcp6c ignore the leases in an IA with an error status, so they would keep using this one.
+// Covers SV-332.
 #[test]
-fn sv_332_withdrawn_lease_has_no_status_even_without_replacement() {
+fn withdrawn_lease_has_no_status_even_without_replacement() {
     let mut fx = Fixture::loading("fe-a", network());
     fx.load_done();
     fx.pool_exhausted(ADDRESSES);
@@ -71,8 +74,9 @@ fn sv_332_withdrawn_lease_has_no_status_even_without_replacement() {
     }
 }
 
+// Covers SV-332.
 #[test]
-fn sv_332_another_clients_lease_gets_lifetimes_0() {
+fn another_clients_lease_gets_lifetimes_0() {
     let mut fx = Fixture::new();
     fx.lease("2001:db8:1::1810", OTHER_DUID, 1, LeaseState::Active);
     let reply = fx
@@ -88,8 +92,9 @@ fn sv_332_another_clients_lease_gets_lifetimes_0() {
     assert_eq!(fresh.len(), 1, "FO-810: and a fresh lease");
 }
 
+// Covers SV-332.
 #[test]
-fn sv_332_a_lease_listed_in_two_ias_is_never_withdrawn_in_one_of_them() {
+fn a_lease_listed_in_two_ias_is_never_withdrawn_in_one_of_them() {
     let mut fx = Fixture::new();
     let [a, b] = ["2001:db8:1::1810", "2001:db8:1::1811"];
     fx.lease(a, DUID, 7, LeaseState::Active);
@@ -109,8 +114,9 @@ fn sv_332_a_lease_listed_in_two_ias_is_never_withdrawn_in_one_of_them() {
     }
 }
 
+// Covers SV-344, R7.
 #[test]
-fn sv_344_r7_unrecorded_lease_in_foreign_range_is_not_withdrawn() {
+fn unrecorded_lease_in_foreign_range_is_not_withdrawn() {
     let mut fx = Fixture::new();
     for (n, address) in [(1, "2001:db8:1::1810"), (2, "2001:db8:1::1c10")] {
         assert!(
@@ -135,8 +141,9 @@ fn sv_344_r7_unrecorded_lease_in_foreign_range_is_not_withdrawn() {
     replies[0].pd().one();
 }
 
+// Covers SV-344.
 #[test]
-fn sv_344_disconnected_frontend_assumes_pool_may_have_grown() {
+fn disconnected_frontend_assumes_pool_may_have_grown() {
     let mut fx = Fixture::new();
     let outside = "2001:db8:1::9999";
     let reply = fx.send(Msg::renew().na(1, &[outside])).expect("a Reply");
@@ -150,8 +157,9 @@ fn sv_344_disconnected_frontend_assumes_pool_may_have_grown() {
     assert_eq!(fx.discarded(Discard::UnrecordedLease), 1);
 }
 
+// Covers SV-332.
 #[test]
-fn sv_332_disconnected_frontend_assumes_link_may_have_new_prefix() {
+fn disconnected_frontend_assumes_link_may_have_new_prefix() {
     let mut fx = Fixture::new();
     let off_link = "2001:db8:77::1";
     let reply = fx.send(Msg::renew().na(1, &[off_link])).expect("a Reply");
@@ -178,8 +186,9 @@ fn sv_332_disconnected_frontend_assumes_link_may_have_new_prefix() {
     assert_eq!(fx.discarded(Discard::UnrecordedLease), 1);
 }
 
+// Covers R7.
 #[test]
-fn r7_freed_lease_in_partners_range_is_not_withdrawn() {
+fn freed_lease_in_partners_range_is_not_withdrawn() {
     let mut fx = Fixture::new();
     fx.lease("2001:db8:1::1810", DUID, 1, LeaseState::Free);
     assert!(fx.send(Msg::renew().na(1, &["2001:db8:1::1810"])).is_none());
@@ -192,8 +201,9 @@ fn r7_freed_lease_in_partners_range_is_not_withdrawn() {
 
 /// The partner handled a Decline of the same address, and the quarantine ended before our Decline reached the store.
 /// The address may therefore already belong to another client.
+// Covers R2.
 #[test]
-fn r2_stale_in_flight_decline_does_not_withdraw_next_clients_lease() {
+fn stale_in_flight_decline_does_not_withdraw_next_clients_lease() {
     let mut fx = Fixture::new();
     let address = "2001:db8:1::1810";
     fx.lease(address, OTHER_DUID, 1, LeaseState::Active);
@@ -215,11 +225,14 @@ fn r2_stale_in_flight_decline_does_not_withdraw_next_clients_lease() {
 }
 
 /// The store does not wait for a superseded session before reassigning a lease created after it was superseded.
+// Covers R6.
 #[test]
-fn r6_superseded_session_does_not_withdraw_based_on_newer_lease() {
+fn superseded_session_does_not_withdraw_based_on_newer_lease() {
     let mut fx = Fixture::new();
-    let (before, after) = ("2001:db8:1::1810", "2001:db8:1::1811");
+    let before = "2001:db8:1::1810";
+    let after = "2001:db8:1::1811";
     fx.lease(before, OTHER_DUID, 1, LeaseState::Active);
+
     fx.event(StoreEvent::Superseded {
         by: Epoch(EPOCH + 1),
         at: LogIndex(fx.index),
@@ -236,6 +249,7 @@ fn r6_superseded_session_does_not_withdraw_based_on_newer_lease() {
         created: newer.version,
         ..newer
     })));
+
     let reply = fx.send(Msg::renew().na(1, &[before])).expect("a Reply");
     assert_eq!(
         reply.na().lifetimes_of(before),
@@ -248,8 +262,9 @@ fn r6_superseded_session_does_not_withdraw_based_on_newer_lease() {
     );
 }
 
+// Covers SV-334.
 #[test]
-fn sv_334_unrecorded_lease_in_own_range_is_assigned() {
+fn unrecorded_lease_in_own_range_is_assigned() {
     let mut fx = Fixture::new();
     let reply = fx
         .send(Msg::renew().na(1, &["2001:db8:1::1042"]))
@@ -257,8 +272,9 @@ fn sv_334_unrecorded_lease_in_own_range_is_assigned() {
     assert_eq!(reply.na().one(), prefix("2001:db8:1::1042"));
 }
 
+// Covers R11.
 #[test]
-fn r11_renewals_for_another_server_are_counted_if_they_are_in_a_pool() {
+fn renewals_for_another_server_are_counted_if_they_are_in_a_pool() {
     let mut fx = Fixture::new();
     for (address, count) in [("2001:db8:ffff::1", 0), ("2001:db8:1::1042", 1)] {
         let _ = fx.send(
@@ -270,8 +286,9 @@ fn r11_renewals_for_another_server_are_counted_if_they_are_in_a_pool() {
     }
 }
 
+// Covers R11.
 #[test]
-fn r11_renewals_of_unknown_leases_are_counted_for_a_while() {
+fn renewals_of_unknown_leases_are_counted_for_a_while() {
     let mut fx = Fixture::new();
     for n in 1..=2 {
         fx.send(Msg::renew().xid([0, 0, n]).na(1, &["2001:db8:1::1042"]))
@@ -287,8 +304,9 @@ fn r11_renewals_of_unknown_leases_are_counted_for_a_while() {
     );
 }
 
+// Covers SV-334, SV-335.
 #[test]
-fn sv_334_sv_335_an_ia_that_is_new_or_empty_gets_a_binding() {
+fn an_ia_that_is_new_or_empty_gets_a_binding() {
     let mut fx = Fixture::new();
     let leased = fx
         .send(Msg::request().na(1, &[]))
@@ -307,8 +325,9 @@ fn sv_334_sv_335_an_ia_that_is_new_or_empty_gets_a_binding() {
     assert_eq!(retried.pd().one(), delegated);
 }
 
+// Covers SV-334.
 #[test]
-fn sv_334_exhaustion_status_is_inside_ia() {
+fn exhaustion_status_is_inside_ia() {
     let mut fx = Fixture::loading("fe-a", network());
     fx.load_done();
     fx.pool_exhausted(ADDRESSES);
@@ -317,9 +336,11 @@ fn sv_334_exhaustion_status_is_inside_ia() {
     assert_eq!(reply.status, None);
 }
 
+// Covers R9.
 #[test]
-fn r9_delayed_renew_does_not_release_a_newer_lease() {
-    let (mut fx, newer) = (Fixture::new(), "2001:db8:1::1810");
+fn delayed_renew_does_not_release_a_newer_lease() {
+    let mut fx = Fixture::new();
+    let newer = "2001:db8:1::1810";
     let older = fx
         .send(Msg::request().na(1, &[]))
         .expect("a Reply")
@@ -328,11 +349,13 @@ fn r9_delayed_renew_does_not_release_a_newer_lease() {
         .to_string();
     fx.commit();
     fx.wait(60_000);
+
     // The partner answers a Renew with another address, while this frontend's copy is still in the network.
     fx.lease(newer, DUID, 1, LeaseState::Active);
     fx.wait(4000);
     fx.send(Msg::renew().na(1, &[&older])).expect("a Reply");
     fx.commit();
+
     let reply = fx.send(Msg::request().na(1, &[])).expect("a Reply");
     assert!(
         reply.na().lifetimes_of(newer).is_some(),
@@ -340,8 +363,9 @@ fn r9_delayed_renew_does_not_release_a_newer_lease() {
     );
 }
 
+// Covers R9.
 #[test]
-fn r9_leases_of_the_binding_that_the_client_does_not_use_are_released() {
+fn leases_of_the_binding_that_the_client_does_not_use_are_released() {
     let mut fx = Fixture::new();
     let leased = fx
         .send(Msg::request().na(1, &[]))
@@ -365,8 +389,9 @@ fn r9_leases_of_the_binding_that_the_client_does_not_use_are_released() {
     assert!(again.na().lifetimes_of("2001:db8:1::1810").is_some());
 }
 
+// Covers SV-210.
 #[test]
-fn sv_210_lease_of_removed_pool_gets_remaining_lifetime() {
+fn lease_of_removed_pool_gets_remaining_lifetime() {
     let mut fx = Fixture::new();
     fx.lease("2001:db8:1::1810", DUID, 1, LeaseState::Active);
     let mut wire = network();
@@ -389,8 +414,9 @@ fn sv_210_lease_of_removed_pool_gets_remaining_lifetime() {
     assert_eq!((reply.na().t1, reply.na().t2), (valid, valid));
 }
 
+// Covers SV-333.
 #[test]
-fn sv_333_unextendable_lease_is_omitted() {
+fn unextendable_lease_is_omitted() {
     let mut fx = Fixture::new();
     fx.lease("2001:db8:1::1810", DUID, 1, LeaseState::Active);
     // Autonomy and the acknowledged time have both passed, so there is no lifetime to promise or repeat.
@@ -400,8 +426,9 @@ fn sv_333_unextendable_lease_is_omitted() {
     assert!(renewed.is_none_or(|reply| reply.na().lifetimes_of("2001:db8:1::1810").is_none()));
 }
 
+// Covers SV-336.
 #[test]
-fn sv_336_withdrawn_lease_and_replacement_share_an_ia() {
+fn withdrawn_lease_and_replacement_share_an_ia() {
     let mut fx = Fixture::new();
     fx.lease("2001:db8:1::1810", OTHER_DUID, 1, LeaseState::Active);
     let reply = fx
@@ -419,8 +446,10 @@ fn sv_336_withdrawn_lease_and_replacement_share_an_ia() {
 #[test]
 fn early_renew_gets_remaining_lifetime_from_cache() {
     let mut wire = network();
-    (wire.pools[0].cache_permille, wire.pools[0].mclt_secs) = (Some(10), 4000);
+    wire.pools[0].cache_permille = Some(10);
+    wire.pools[0].mclt_secs = 4000;
     let mut fx = Fixture::with("fe-a", wire);
+
     let leased = fx
         .send(Msg::request().na(1, &[]))
         .unwrap()
@@ -436,6 +465,7 @@ fn early_renew_gets_remaining_lifetime_from_cache() {
             .lifetimes_of(&leased)
             .unwrap()
     };
+
     let (preferred, valid) = lifetimes_after(&mut fx, 20, Msg::renew());
     assert!(
         (3978..=3980).contains(&valid) && preferred + 1000 == valid,
@@ -457,12 +487,11 @@ fn early_renew_gets_remaining_lifetime_from_cache() {
 fn cache_is_bypassed_near_end_of_preferred_lifetime() {
     let mut wire = network();
     let pool = &mut wire.pools[0];
-    (
-        pool.cache_permille,
-        pool.mclt_secs,
-        pool.preferred_lifetime_secs,
-    ) = (Some(250), 4000, 40);
+    pool.cache_permille = Some(250);
+    pool.mclt_secs = 4000;
+    pool.preferred_lifetime_secs = 40;
     let mut fx = Fixture::with("fe-a", wire);
+
     let leased = fx
         .send(Msg::request().na(1, &[]))
         .unwrap()
@@ -470,6 +499,7 @@ fn cache_is_bypassed_near_end_of_preferred_lifetime() {
         .one()
         .to_string();
     fx.commit();
+
     fx.wait(35_000);
     assert_eq!(
         fx.send(Msg::renew().na(1, &[&leased]))

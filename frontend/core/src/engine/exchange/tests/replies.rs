@@ -7,8 +7,9 @@ use crate::codec::wire::{CLIENT_PORT, opt, status};
 use crate::codec::{Discard, IaKind};
 use leasehold_model::session::ToStore;
 
+// Covers SV-102.
 #[test]
-fn sv_102_link_scoped_multicast_is_answered_on_receiving_interface() {
+fn link_scoped_multicast_is_answered_on_receiving_interface() {
     let mut fx = Fixture::new();
     let solicit = Msg::solicit().na(1, &[]);
     for (source, destination, out_interface) in [
@@ -28,8 +29,9 @@ fn sv_102_link_scoped_multicast_is_answered_on_receiving_interface() {
     }
 }
 
+// Covers SV-102.
 #[test]
-fn sv_102_a_direct_answer_goes_back_to_the_source_on_port_546_by_the_same_interface() {
+fn a_direct_answer_goes_back_to_the_source_on_port_546_by_the_same_interface() {
     let mut fx = Fixture::new();
     let answer = fx
         .send_on(
@@ -47,8 +49,9 @@ fn sv_102_a_direct_answer_goes_back_to_the_source_on_port_546_by_the_same_interf
     assert_eq!((answer.to.interface_index, answer.to.source), (1, None));
 }
 
+// Covers SV-201.
 #[test]
-fn sv_201_identifiers_and_transaction_id_are_copied() {
+fn identifiers_and_transaction_id_are_copied() {
     let mut fx = Fixture::new();
     let answer = fx
         .send(Msg::solicit().xid([7, 8, 9]).na(0xdead_beef, &[]))
@@ -59,8 +62,9 @@ fn sv_201_identifiers_and_transaction_id_are_copied() {
     assert_eq!(answer.na().iaid, 0xdead_beef, "SV-211");
 }
 
+// Covers SV-202.
 #[test]
-fn sv_202_options_with_a_value_are_sent_when_asked_for() {
+fn options_with_a_value_are_sent_when_asked_for() {
     let mut fx = Fixture::new();
     let answer = fx
         .send(
@@ -83,8 +87,9 @@ fn sv_202_options_with_a_value_are_sent_when_asked_for() {
     );
 }
 
+// Covers SV-203.
 #[test]
-fn sv_203_codes_that_a_client_may_not_ask_for_are_ignored() {
+fn codes_that_a_client_may_not_ask_for_are_ignored() {
     let mut fx = Fixture::new();
     let codes: Vec<u16> = (1..=20).chain([25, 26, 37, 79, 135]).collect();
     let answer = fx
@@ -94,8 +99,9 @@ fn sv_203_codes_that_a_client_may_not_ask_for_are_ignored() {
     assert_eq!(sent, [opt::CLIENT_ID, opt::SERVER_ID, opt::IA_NA]);
 }
 
+// Covers SV-206.
 #[test]
-fn sv_206_no_needless_success_inside_ias() {
+fn no_needless_success_inside_ias() {
     let mut fx = Fixture::new();
     let reply = fx
         .send(Msg::request().na(1, &[]).pd(1, &[]))
@@ -103,8 +109,9 @@ fn sv_206_no_needless_success_inside_ias() {
     assert!(reply.status.is_none() && reply.ias.iter().all(|ia| ia.status.is_none()));
 }
 
+// Covers SV-113.
 #[test]
-fn sv_113_search_list_is_dropped_first_from_oversized_answer() {
+fn search_list_is_dropped_first_from_oversized_answer() {
     let mut wire = network();
     let names: Vec<u8> = (0..35)
         .flat_map(|n| {
@@ -135,8 +142,9 @@ fn sv_113_search_list_is_dropped_first_from_oversized_answer() {
     answer.na().one();
 }
 
+// Covers SV-113.
 #[test]
-fn sv_113_an_answer_that_cannot_fit_is_not_sent() {
+fn an_answer_that_cannot_fit_is_not_sent() {
     let mut fx = Fixture::new();
     let long_id = [7u8; 1450];
     let message = relayed(
@@ -148,8 +156,9 @@ fn sv_113_an_answer_that_cannot_fit_is_not_sent() {
     assert_eq!(fx.discarded(Discard::ReplyTooLong), 1);
 }
 
+// Covers SV-113.
 #[test]
-fn sv_113_a_request_whose_answer_cannot_fit_leaves_no_leases() {
+fn a_request_whose_answer_cannot_fit_leaves_no_leases() {
     let mut fx = Fixture::new();
     fx.commit();
     let request_with = |ias: u32, id_len: usize| {
@@ -182,8 +191,9 @@ fn sv_113_a_request_whose_answer_cannot_fit_leaves_no_leases() {
     );
 }
 
+// Covers SV-113, SV-332.
 #[test]
-fn sv_113_sv_332_withdrawn_leases_are_truncated_to_fit() {
+fn withdrawn_leases_are_truncated_to_fit() {
     let mut fx = Fixture::new();
     let addresses: Vec<String> = (1..=60).map(|n| format!("2001:db8:77::{n:x}")).collect();
     let names: Vec<&str> = addresses.iter().map(String::as_str).collect();
@@ -210,8 +220,9 @@ fn sv_113_sv_332_withdrawn_leases_are_truncated_to_fit() {
     );
 }
 
+// Covers SV-132.
 #[test]
-fn sv_132_a_misplaced_option_is_skipped_and_the_rest_is_used() {
+fn a_misplaced_option_is_skipped_and_the_rest_is_used() {
     let mut fx = Fixture::new();
     // Misplaced: a top-level address, a prefix in an IA_NA, and a Status Code and Preference from a client.
     let mut ia = vec![0, 0, 0, 1, 0, 0, 0, 0, 0, 0, 0, 0];
@@ -226,8 +237,9 @@ fn sv_132_a_misplaced_option_is_skipped_and_the_rest_is_used() {
     answer.na().one();
 }
 
+// Covers SV-155.
 #[test]
-fn sv_155_messages_from_unknown_link_are_dropped() {
+fn messages_from_unknown_link_are_dropped() {
     let mut fx = Fixture::new();
     let leased = ["2001:db8:1::1042"];
     for message in [
@@ -247,8 +259,9 @@ fn sv_155_messages_from_unknown_link_are_dropped() {
     assert_eq!(fx.discarded(Discard::UnknownLinkConfirm), 1);
 }
 
+// Covers SV-211, SV-215.
 #[test]
-fn sv_211_sv_215_every_ia_is_answered_and_refused_ones_have_zero_timers() {
+fn every_ia_is_answered_and_refused_ones_have_zero_timers() {
     let mut wire = network();
     wire.pools.truncate(1);
     wire.relationships[0].pools.truncate(1);
@@ -276,8 +289,9 @@ fn sv_211_sv_215_every_ia_is_answered_and_refused_ones_have_zero_timers() {
     assert!(reply.ias[1..].iter().all(|ia| (ia.t1, ia.t2) == (0, 0)));
 }
 
+// Covers SV-312.
 #[test]
-fn sv_312_exhaustion_status_is_inside_each_ia() {
+fn exhaustion_status_is_inside_each_ia() {
     let mut fx = Fixture::loading("fe-a", network());
     fx.load_done();
     fx.pool_exhausted(super::fixture::ADDRESSES);

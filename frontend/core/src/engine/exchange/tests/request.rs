@@ -8,8 +8,9 @@ use crate::codec::wire::{msg, status};
 use leasehold_model::session::ToStore;
 use leasehold_proto::lease::UpdateKind;
 
+// Covers SV-311.
 #[test]
-fn sv_311_not_on_link_inside_the_ia_while_others_are_served() {
+fn off_link_ia_gets_not_on_link_while_others_are_served() {
     let mut fx = Fixture::new();
     let reply = fx
         .send(
@@ -31,8 +32,9 @@ fn sv_311_not_on_link_inside_the_ia_while_others_are_served() {
     assert_eq!(reply.status, None);
 }
 
+// Covers SV-313.
 #[test]
-fn sv_313_update_is_queued_before_reply_is_sent() {
+fn update_is_queued_before_reply_is_sent() {
     let mut fx = Fixture::new();
     fx.to_store.clear();
     let reply = fx.send(Msg::request().na(1, &[])).expect("a Reply");
@@ -46,8 +48,9 @@ fn sv_313_update_is_queued_before_reply_is_sent() {
     assert!(promised);
 }
 
+// Covers SV-314.
 #[test]
-fn sv_314_an_existing_binding_is_answered_with_refreshed_lifetimes() {
+fn an_existing_binding_is_answered_with_refreshed_lifetimes() {
     let mut fx = Fixture::new();
     let first = fx.send(Msg::request().na(1, &[])).expect("a Reply");
     fx.commit();
@@ -59,8 +62,9 @@ fn sv_314_an_existing_binding_is_answered_with_refreshed_lifetimes() {
     assert_eq!(again.na().leases, first.na().leases);
 }
 
+// Covers SV-315.
 #[test]
-fn sv_315_a_taken_lease_is_replaced_by_another() {
+fn a_taken_lease_is_replaced_by_another() {
     let mut fx = Fixture::new();
     let first = fx
         .send(Msg::request().na(1, &["2001:db8:1::1042"]))
@@ -76,8 +80,9 @@ fn sv_315_a_taken_lease_is_replaced_by_another() {
     assert_eq!(second.na().status, None);
 }
 
+// Covers SV-207.
 #[test]
-fn sv_207_trap_4_timers_are_equal_over_all_ias() {
+fn timers_are_equal_over_all_ias() {
     let mut wire = network();
     wire.pools[1].preferred_lifetime_secs = 1000;
     let mut fx = Fixture::with("fe-a", wire);
@@ -89,8 +94,9 @@ fn sv_207_trap_4_timers_are_equal_over_all_ias() {
     assert_eq!(reply.na().leases[0].1, 3000);
 }
 
+// Covers SV-136.
 #[test]
-fn sv_136_trap_5_a_clients_own_lifetimes_and_timers_are_ignored() {
+fn a_clients_own_lifetimes_and_timers_are_ignored() {
     let mut fx = Fixture::new();
     let reply = fx
         .send(Msg::request().na(1, &["2001:db8:1::1042"]))
@@ -102,8 +108,9 @@ fn sv_136_trap_5_a_clients_own_lifetimes_and_timers_are_ignored() {
     assert_eq!((reply.na().t1, reply.na().t2), (1500, 2400));
 }
 
+// Covers FO-403, FO-407.
 #[test]
-fn fo_403_trap_10_a_short_mclt_bounds_the_first_lease_and_fo_407_preferred_follows() {
+fn a_short_mclt_bounds_both_lifetimes_of_the_first_lease() {
     let mut wire = network();
     wire.pools[0].mclt_secs = 600;
     let mut fx = Fixture::with("fe-a", wire);
@@ -124,8 +131,9 @@ fn fo_403_trap_10_a_short_mclt_bounds_the_first_lease_and_fo_407_preferred_follo
     );
 }
 
+// Covers SV-112.
 #[test]
-fn sv_112_trap_8_retransmission_gets_fresh_answer() {
+fn retransmission_gets_fresh_answer() {
     let mut fx = Fixture::new();
     let request = Msg::request().na(1, &[]).oro(&[23]);
     assert!(
@@ -146,8 +154,9 @@ fn sv_112_trap_8_retransmission_gets_fresh_answer() {
     assert_eq!(fx.engine.counters().replies, 2);
 }
 
+// Covers SEC-02.
 #[test]
-fn sec_02_leases_per_client_are_limited() {
+fn leases_per_client_are_limited() {
     let mut fx = Fixture::new();
     let mut request = Msg::request();
     for iaid in 1..=10 {

@@ -23,14 +23,14 @@ fn solicit_from(n: u16) -> Msg {
         .na(1, &[])
 }
 
+// Covers FO-910.
 #[test]
-fn fo_910_buckets_agree_between_partners_and_are_even() {
+fn buckets_agree_between_partners_and_are_even() {
     for wire in [network(), load_balancing()] {
         let balanced = wire == load_balancing();
-        let (mut a, mut b) = (
-            Fixture::with("fe-a", wire.clone()),
-            Fixture::with("fe-b", wire),
-        );
+        let mut a = Fixture::with("fe-a", wire.clone());
+        let mut b = Fixture::with("fe-b", wire);
+
         let mut by_a = 0;
         for n in 0..400 {
             let answers = (a.send(solicit_from(n)), b.send(solicit_from(n)));
@@ -40,6 +40,7 @@ fn fo_910_buckets_agree_between_partners_and_are_even() {
             );
             by_a += i32::from(answers.0.is_some());
         }
+
         if balanced {
             assert!((150..250).contains(&by_a), "{by_a} of 400");
         } else {
@@ -48,8 +49,9 @@ fn fo_910_buckets_agree_between_partners_and_are_even() {
     }
 }
 
+// Covers FO-201.
 #[test]
-fn fo_201_the_secondary_takes_over_when_the_primary_is_not_live() {
+fn the_secondary_takes_over_when_the_primary_is_not_live() {
     let mut fx = Fixture::with("fe-b", network());
     fx.lease("2001:db8:1::1810", DUID, 1, LeaseState::Active);
     assert!(fx.send(Msg::renew().na(1, &["2001:db8:1::1810"])).is_none());
@@ -193,8 +195,9 @@ fn held_message_is_answered_like_a_new_one() {
     assert!(fx.wait(5000).is_empty(), "and only once");
 }
 
+// Covers SV-115.
 #[test]
-fn sv_115_elapsed_time_past_takeover_after_makes_the_partner_answer() {
+fn elapsed_time_past_takeover_after_makes_the_partner_answer() {
     let mut fx = Fixture::with("fe-b", network());
     assert!(fx.send(Msg::solicit().na(1, &[]).elapsed_ms(500)).is_none());
     assert!(
@@ -245,15 +248,18 @@ fn a_request_is_answered_by_the_owner_of_the_offered_range() {
 }
 
 /// An outage left the client with an address from the partner's range. The primary offers it a new prefix.
+// Covers SV-303.
 #[test]
-fn sv_303_bucket_decides_request_for_leases_of_both_partners() {
+fn bucket_decides_request_for_leases_of_both_partners() {
     let mut primary = Fixture::with("fe-a", network());
     primary.lease("2001:db8:1::1810", DUID, 1, LeaseState::Active);
     let offer = primary
         .send(Msg::solicit().na(1, &[]).pd(1, &[]))
         .expect("an Advertise");
-    let (address, delegated) = (offer.na().one().to_string(), offer.pd().one().to_string());
+    let address = offer.na().one().to_string();
+    let delegated = offer.pd().one().to_string();
     assert_eq!(address, "2001:db8:1::1810");
+
     let reply = primary
         .send(Msg::request().na(1, &[&address]).pd(1, &[&delegated]))
         .expect("a Reply");
@@ -269,8 +275,9 @@ fn answering_any_answers_every_message() {
     assert_eq!(fx.engine.counters().answered_because(Cause::Any), 1);
 }
 
+// Covers FO-204.
 #[test]
-fn fo_204_a_standalone_relationship_needs_no_partner() {
+fn a_standalone_relationship_needs_no_partner() {
     let mut wire = network();
     wire.relationships[0].secondary = String::new();
     let mut fx = Fixture::with("fe-a", wire);

@@ -6,8 +6,9 @@ use proptest::prelude::*;
 use std::collections::{BTreeMap, BTreeSet};
 
 proptest! {
+    // Covers SEC-01.
     #[test]
-    fn sec_01_overload_retransmissions_of_one_exchange_do_not_allocate_twice(
+    fn retransmissions_of_one_exchange_do_not_allocate_twice(
         // (client, Request instead of Solicit, commit afterwards)
         steps in prop::collection::vec((0u8..6, any::<bool>(), any::<bool>()), 1..60),
     ) {

@@ -88,8 +88,9 @@ fn is_served(fx: &mut Fixture, relay: &str, options: Options<'_>, client: u8) ->
 
 const RELAY: &str = "2001:db8:1::1";
 
+// Covers SEC-02.
 #[test]
-fn sec_02_leases_of_one_link_layer_address_are_bounded_whatever_duids_it_uses() {
+fn leases_of_one_link_layer_address_are_bounded_whatever_duids_it_uses() {
     let mut fx = Fixture::with("fe-a", limited(by_mac(2)));
     assert!(is_served(&mut fx, RELAY, MAC, 1) && is_served(&mut fx, RELAY, MAC, 2));
     assert!(!is_served(&mut fx, RELAY, MAC, 3));
@@ -106,8 +107,9 @@ fn sec_02_leases_of_one_link_layer_address_are_bounded_whatever_duids_it_uses() 
     assert_eq!(delegated.pd().status, Some(status::NO_PREFIX_AVAIL));
 }
 
+// Covers SEC-02.
 #[test]
-fn sec_02_leases_behind_one_interface_of_one_relay_are_bounded() {
+fn leases_behind_one_interface_of_one_relay_are_bounded() {
     let mut fx = Fixture::with("fe-a", limited(by_port(1)));
     assert!(is_served(&mut fx, RELAY, PORT, 1));
     assert!(!is_served(&mut fx, RELAY, PORT, 2));
@@ -118,8 +120,9 @@ fn sec_02_leases_behind_one_interface_of_one_relay_are_bounded() {
     );
 }
 
+// Covers SEC-02.
 #[test]
-fn sec_02_innermost_interface_id_is_used() {
+fn innermost_interface_id_is_used() {
     let mut fx = Fixture::with("fe-a", limited(by_port(1)));
     // RFC 6221: a lightweight relay sets no link-address, so the outer levels distinguish such relays.
     let mut gets_lease = |outer: &str, client: u8| {
@@ -134,8 +137,9 @@ fn sec_02_innermost_interface_id_is_used() {
     );
 }
 
+// Covers SEC-02.
 #[test]
-fn sec_02_leases_behind_one_remote_id_are_bounded() {
+fn leases_behind_one_remote_id_are_bounded() {
     let mut fx = Fixture::with("fe-a", limited(by_remote(1)));
     assert!(is_served(&mut fx, RELAY, REMOTE, 1));
     assert!(!is_served(&mut fx, "2001:db8:11::1", REMOTE, 2));
@@ -191,8 +195,9 @@ fn committed(fx: &mut Fixture) -> Vec<Lease> {
     updates.into_iter().map(record).collect()
 }
 
+// Covers SEC-02.
 #[test]
-fn sec_02_counts_are_rebuilt_from_loaded_leases() {
+fn counts_are_rebuilt_from_loaded_leases() {
     let limits = v1::Limits {
         leases_per_link_layer: Some(2),
         leases_per_interface_id: Some(2),
@@ -223,8 +228,9 @@ fn sec_02_counts_are_rebuilt_from_loaded_leases() {
     }
 }
 
+// Covers SEC-02.
 #[test]
-fn sec_02_expired_and_free_leases_do_not_count() {
+fn expired_and_free_leases_do_not_count() {
     let mut fx = Fixture::with("fe-a", limited(by_mac(1)));
     let leased = send_via(&mut fx, RELAY, MAC, request(1).na(1, &[]))
         .na()
@@ -254,8 +260,9 @@ fn sec_02_expired_and_free_leases_do_not_count() {
     }
 }
 
+// Covers SEC-02.
 #[test]
-fn sec_02_leases_that_have_ended_are_bounded_at_a_port_too() {
+fn leases_that_have_ended_are_bounded_at_a_port_too() {
     let mut fx = Fixture::with("fe-a", limited(by_mac(1)));
     let mut served = 0;
     for client in 0..20 {
@@ -275,8 +282,9 @@ fn sec_02_leases_that_have_ended_are_bounded_at_a_port_too() {
     );
 }
 
+// Covers SEC-02.
 #[test]
-fn sec_02_new_limit_counts_existing_leases() {
+fn new_limit_counts_existing_leases() {
     let mut fx = Fixture::with("fe-a", network());
     assert!(is_served(&mut fx, RELAY, MAC, 1) && is_served(&mut fx, RELAY, MAC, 2));
     fx.commit();
@@ -294,8 +302,9 @@ fn sec_02_new_limit_counts_existing_leases() {
     assert!(!is_served(&mut fx, RELAY, MAC, 4));
 }
 
+// Covers SEC-02.
 #[test]
-fn sec_02_leases_of_a_client_are_bounded_as_configured() {
+fn leases_of_a_client_are_bounded_as_configured() {
     let by_client = |limit| v1::Limits {
         leases_per_client: Some(limit),
         ..v1::Limits::default()
@@ -353,8 +362,9 @@ fn decline(fx: &mut Fixture, times: usize) -> (usize, usize) {
     (count(UpdateKind::Decline), count(UpdateKind::Release))
 }
 
+// Covers SEC-02.
 #[test]
-fn sec_02_a_client_puts_a_bounded_number_of_addresses_into_quarantine() {
+fn a_client_puts_a_bounded_number_of_addresses_into_quarantine() {
     let mut fx = Fixture::with(
         "fe-a",
         limited(v1::Limits {
@@ -367,8 +377,9 @@ fn sec_02_a_client_puts_a_bounded_number_of_addresses_into_quarantine() {
     assert_eq!(decline(&mut fx, 1), (0, 1));
 }
 
+// Covers SEC-02.
 #[test]
-fn sec_02_declines_are_counted_from_the_records() {
+fn declines_are_counted_from_the_records() {
     let limits = v1::Limits {
         declines_per_client: Some(1),
         ..v1::Limits::default()
@@ -380,8 +391,9 @@ fn sec_02_declines_are_counted_from_the_records() {
     assert_eq!(decline(&mut fx, 1), (1, 0));
 }
 
+// Covers SEC-02, SV-303.
 #[test]
-fn sec_02_sv_303_advertise_respects_lease_limit() {
+fn advertise_respects_lease_limit() {
     let mut wire = network();
     wire.links[0].limits = Some(v1::Limits {
         leases_per_client: Some(3),

@@ -18,8 +18,9 @@ fn request() -> Msg {
     Msg::request().na(1, &[OFFERED])
 }
 
+// Covers SV-115.
 #[test]
-fn sv_115_elapsed_time_causes_no_takeover_if_partner_answers() {
+fn elapsed_time_causes_no_takeover_if_partner_answers() {
     for late in [
         request().elapsed_ms(1500),
         request().opt(opt::ELAPSED_TIME, &[255; 2]),
@@ -38,8 +39,9 @@ fn sv_115_elapsed_time_causes_no_takeover_if_partner_answers() {
 }
 
 /// The partner learns that its link is marked down a few milliseconds after this frontend does.
+// Covers FO-206.
 #[test]
-fn fo_206_request_awaits_binding_update_just_after_partner_link_down() {
+fn request_awaits_binding_update_just_after_partner_link_down() {
     for (is_held, has_answered) in [(true, true), (true, false), (false, true), (false, false)] {
         let mut fx = Fixture::with("fe-b", network());
         fx.range(ADDRESSES, 8, Some("fe-a"), false);
@@ -58,8 +60,9 @@ fn fo_206_request_awaits_binding_update_just_after_partner_link_down() {
     }
 }
 
+// Covers FO-206.
 #[test]
-fn fo_206_only_one_partner_holds_late_request_on_down_link() {
+fn only_one_partner_holds_late_request_on_down_link() {
     let refers_at_once = |frontend: &str| {
         let mut fx = Fixture::with(frontend, network());
         fx.range(ADDRESSES, 8, Some("fe-a"), false);
@@ -110,8 +113,9 @@ fn retransmission_after_binding_update_gets_same_lease() {
     assert_eq!(reply.na().leases.len(), 1);
 }
 
+// Covers FO-206.
 #[test]
-fn fo_206_partly_served_client_is_answered_despite_binding_update() {
+fn partly_served_client_is_answered_despite_binding_update() {
     // The partner renews the address on each retransmission, but its Replies are lost. There is no prefix pool.
     let mut wire = network();
     wire.pools
@@ -133,8 +137,9 @@ fn fo_206_partly_served_client_is_answered_despite_binding_update() {
     assert_eq!(replies[0].na().one(), prefix(OFFERED));
 }
 
+// Covers FO-201.
 #[test]
-fn fo_201_refers_after_100_ms_without_binding_update() {
+fn refers_after_100_ms_without_binding_update() {
     let mut fx = Fixture::with("fe-b", network());
     assert!(fx.send(request().elapsed_ms(1500)).is_none());
     assert!(fx.wait(99).is_empty() && complete_referrals(&mut fx).is_empty());
@@ -152,8 +157,9 @@ fn fo_201_refers_after_100_ms_without_binding_update() {
     assert!(fx.wait(2000).is_empty());
 }
 
+// Covers FO-104.
 #[test]
-fn fo_104_failed_partners_lease_is_resent() {
+fn failed_partners_lease_is_resent() {
     let mut fx = Fixture::with("fe-b", network());
     assert!(fx.send(request()).is_none());
     fx.wait(100);
@@ -165,8 +171,9 @@ fn fo_104_failed_partners_lease_is_resent() {
     assert_eq!(renewed.na().one(), prefix(OFFERED));
 }
 
+// Covers FO-202.
 #[test]
-fn fo_202_request_is_deferred_to_down_partner_that_still_offers() {
+fn request_is_deferred_to_down_partner_that_still_offers() {
     let mut fx = Fixture::with("fe-b", network());
     fx.liveness("fe-a", false);
     // The Solicit predates the partner's failure, so the Request is answered immediately.
@@ -195,8 +202,9 @@ fn fo_202_request_is_deferred_to_down_partner_that_still_offers() {
     }
 }
 
+// Covers FO-202.
 #[test]
-fn fo_202_request_for_offer_made_before_failure_is_answered_immediately() {
+fn request_for_offer_made_before_failure_is_answered_immediately() {
     let mut fx = Fixture::with("fe-b", network());
     assert!(
         fx.send(Msg::solicit().na(1, &[])).is_none(),
@@ -246,8 +254,9 @@ fn own_offer_in_partners_range_is_honoured() {
     );
 }
 
+// Covers SV-302.
 #[test]
-fn sv_302_disconnected_frontend_with_partner_ignores_rapid_commit() {
+fn disconnected_frontend_with_partner_ignores_rapid_commit() {
     for (secondary, commits) in [("fe-b", false), ("", true)] {
         let mut wire = network();
         wire.links[0].rapid_commit = true;
@@ -270,8 +279,9 @@ fn sv_302_disconnected_frontend_with_partner_ignores_rapid_commit() {
     }
 }
 
+// Covers FO-206.
 #[test]
-fn fo_206_partly_refused_client_is_not_counted_as_unanswered() {
+fn partly_refused_client_is_not_counted_as_unanswered() {
     let mut wire = network();
     wire.relationships[0].buckets = v1::BucketMode::Unspecified.into();
     wire.pools.retain(|pool| pool.name != "p1");
@@ -298,8 +308,9 @@ fn fo_206_partly_refused_client_is_not_counted_as_unanswered() {
 
 /// The new partner learns of its role when it has reconnected. As soon as it has loaded, the next rebalancing step may
 /// remove this frontend, with the messages that it holds.
+// Covers FO-913.
 #[test]
-fn fo_913_a_renewal_is_not_left_to_a_partner_that_has_just_joined() {
+fn a_renewal_is_not_left_to_a_partner_that_has_just_joined() {
     let mut fx = Fixture::with("fe-b", network());
     fx.lease(OFFERED, DUID, 1, LeaseState::Active);
     fx.wait(60_000);
@@ -319,8 +330,9 @@ fn fo_913_a_renewal_is_not_left_to_a_partner_that_has_just_joined() {
     );
 }
 
+// Covers FO-910.
 #[test]
-fn fo_910_renewal_is_answered_after_the_hold_only_if_the_binding_is_unchanged() {
+fn renewal_is_answered_after_the_hold_only_if_the_binding_is_unchanged() {
     let update = |fx: &mut Fixture| {
         fx.lease(OFFERED, DUID, 1, LeaseState::Active);
     };
@@ -346,8 +358,9 @@ fn fo_910_renewal_is_answered_after_the_hold_only_if_the_binding_is_unchanged() 
     }
 }
 
+// Covers FO-910.
 #[test]
-fn fo_910_held_renewal_is_dropped_if_no_binding_update_can_be_expected() {
+fn held_renewal_is_dropped_if_no_binding_update_can_be_expected() {
     for case in ["update came first", "cache_threshold", "disconnected"] {
         let mut wire = network();
         wire.pools[0].cache_permille = (case == "cache_threshold").then_some(250);
@@ -366,8 +379,9 @@ fn fo_910_held_renewal_is_dropped_if_no_binding_update_can_be_expected() {
     }
 }
 
+// Covers SV-303.
 #[test]
-fn sv_303_existing_lease_does_not_mask_partners_offer() {
+fn existing_lease_does_not_mask_partners_offer() {
     let mut fx = Fixture::new();
     fx.lease("2001:db8:1::1010", DUID, 1, LeaseState::Active);
     fx.range(super::fixture::PREFIXES, 8, Some("fe-b"), false);
@@ -383,9 +397,12 @@ fn sv_303_existing_lease_does_not_mask_partners_offer() {
     );
 }
 
+// Covers FO-910.
 #[test]
-fn fo_910_a_free_record_that_one_partner_lacks_does_not_change_who_answers() {
-    let (leased, offered) = ("2001:db8:1::1010", "2001:db8:8000:8000::/56");
+fn a_free_record_that_one_partner_lacks_does_not_change_who_answers() {
+    let leased = "2001:db8:1::1010";
+    let offered = "2001:db8:8000:8000::/56";
+
     for with_record in [&["fe-a"][..], &["fe-b"], &["fe-a", "fe-b"]] {
         let answers = |me: &&str| {
             let mut fx = Fixture::with(me, network());
@@ -436,8 +453,9 @@ fn restarted_client_is_deferred_to_partner_with_its_lease() {
     );
 }
 
+// Covers R7.
 #[test]
-fn r7_address_from_down_partner_is_replaced_only_if_it_does_not_answer() {
+fn address_from_down_partner_is_replaced_only_if_it_does_not_answer() {
     for unanswered in [Msg::renew().elapsed_ms(10_000), Msg::rebind()] {
         let mut fx = Fixture::with("fe-b", network());
         fx.lease(OFFERED, DUID, 1, LeaseState::Free);

@@ -13,14 +13,16 @@ fn rapid_network() -> v1::Network {
     wire
 }
 
+// Covers SV-301, SV-303.
 #[test]
-fn sv_301_sv_303_an_advertise_shows_what_a_request_gets() {
+fn an_advertise_shows_what_a_request_gets() {
     let mut fx = Fixture::new();
     let offer = fx
         .send(Msg::solicit().na(1, &[]).pd(2, &[]))
         .expect("an Advertise");
     assert_eq!(offer.kind, ServerMessageKind::Advertise);
-    let (address, delegated) = (offer.na().one(), offer.pd().one());
+    let address = offer.na().one();
+    let delegated = offer.pd().one();
     assert!(prefix("2001:db8:1::/64").contains(address) && delegated.len_bits() == 56);
     assert_eq!(offer.na().leases[0], (address, 3000, 4000));
 
@@ -32,8 +34,9 @@ fn sv_301_sv_303_an_advertise_shows_what_a_request_gets() {
     assert_eq!(reply.na().leases[0], (address, 3000, 4000));
 }
 
+// Covers SV-303, SEC-03.
 #[test]
-fn sv_303_sec_03_an_advertise_records_nothing() {
+fn an_advertise_records_nothing() {
     let mut fx = Fixture::new();
     fx.to_store.clear();
     let first = fx.send(Msg::solicit().na(1, &[])).expect("an Advertise");
@@ -42,8 +45,9 @@ fn sv_303_sec_03_an_advertise_records_nothing() {
     assert_eq!(fx.engine.status(fx.now).leases.known_leases, 0);
 }
 
+// Covers SV-302.
 #[test]
-fn sv_302_rapid_commit_where_it_is_enabled() {
+fn rapid_commit_gets_a_reply_where_it_is_enabled() {
     let mut fx = Fixture::with("fe-a", rapid_network());
     let reply = fx
         .send(Msg::solicit().rapid_commit().na(1, &[]))
@@ -64,8 +68,9 @@ fn sv_302_rapid_commit_where_it_is_enabled() {
 }
 
 /// dhcpcd rejects NotOnLink in response to a Solicit, and retransmits that Solicit forever.
+// Covers SV-302, SV-304.
 #[test]
-fn sv_302_sv_304_rapid_commit_ignores_off_link_hint() {
+fn rapid_commit_ignores_off_link_hint() {
     let mut fx = Fixture::with("fe-a", rapid_network());
     let reply = fx
         .send(Msg::solicit().rapid_commit().na(1, &["2001:db8:77::5"]))
@@ -73,8 +78,9 @@ fn sv_302_sv_304_rapid_commit_ignores_off_link_hint() {
     assert!(prefix("2001:db8:1::/64").contains(reply.na().one()));
 }
 
+// Covers SV-302.
 #[test]
-fn sv_302_an_advertise_without_option_14_where_rapid_commit_is_not_enabled() {
+fn rapid_commit_gets_a_plain_advertise_where_it_is_not_enabled() {
     let mut fx = Fixture::new();
     let advertise = fx
         .send(Msg::solicit().rapid_commit().na(1, &[]))
@@ -83,8 +89,9 @@ fn sv_302_an_advertise_without_option_14_where_rapid_commit_is_not_enabled() {
     assert!(!advertise.rapid_commit);
 }
 
+// Covers SV-304.
 #[test]
-fn sv_304_hints_are_honoured_or_skipped_and_never_echoed() {
+fn hints_are_honoured_or_skipped_and_never_echoed() {
     let mut fx = Fixture::new();
     let honoured = fx
         .send(Msg::solicit().na(1, &["2001:db8:1::1042"]))
@@ -112,8 +119,9 @@ fn sv_304_hints_are_honoured_or_skipped_and_never_echoed() {
     );
 }
 
+// Covers SV-305.
 #[test]
-fn sv_305_trap_1_status_inside_the_ia_while_others_carry_leases() {
+fn refused_ia_carries_its_status_while_others_carry_leases() {
     let mut fx = Fixture::new();
     let mut wire = super::fixture::network();
     wire.pools.remove(1);
@@ -194,8 +202,9 @@ fn temporarily_unfilled_ia_shortens_t1() {
     );
 }
 
+// Covers SV-212.
 #[test]
-fn sv_212_several_ias_are_offered_distinct_leases_even_in_a_small_pool() {
+fn several_ias_are_offered_distinct_leases_even_in_a_small_pool() {
     let mut wire = super::fixture::network();
     wire.pools[0] = pool(
         "a1",
@@ -217,8 +226,9 @@ fn sv_212_several_ias_are_offered_distinct_leases_even_in_a_small_pool() {
     assert_eq!(offered.len(), 4);
 }
 
+// Covers SV-211, SV-110.
 #[test]
-fn sv_211_sv_110_every_iaid_is_answered_once() {
+fn every_iaid_is_answered_once() {
     let mut fx = Fixture::new();
     let offer = fx
         .send(Msg::solicit().na(1, &[]).na(1, &[]).pd(1, &[]).na(9, &[]))

@@ -31,7 +31,8 @@ fn reshaped() -> v1::Network {
             3,
         ),
     ];
-    (wire.pools[0].id, wire.pools[1].id) = (8, 9);
+    wire.pools[0].id = 8;
+    wire.pools[1].id = 9;
     wire
 }
 
@@ -79,8 +80,9 @@ fn apply_network(fx: &mut Fixture, wire: v1::Network) {
     fx.to_store.clear();
 }
 
+// Covers PD-14.
 #[test]
-fn pd_14_renewal_extends_lease_in_successor_pool() {
+fn renewal_extends_lease_in_successor_pool() {
     let (mut fx, address, delegated) = with_leases();
     apply_network(&mut fx, reshaped());
     // The store has not yet granted ranges in the new pools or reported the moved leases.
@@ -110,8 +112,9 @@ fn pd_14_renewal_extends_lease_in_successor_pool() {
     );
 }
 
+// Covers PD-14.
 #[test]
-fn pd_14_client_keeps_leases_moved_to_another_relationship() {
+fn client_keeps_leases_moved_to_another_relationship() {
     let (mut fx, address, delegated) = with_leases();
     apply_network(&mut fx, moved_to_another_server("fe-a"));
     for message in [Msg::renew(), Msg::rebind()] {
@@ -123,8 +126,9 @@ fn pd_14_client_keeps_leases_moved_to_another_relationship() {
     }
 }
 
+// Covers PD-14.
 #[test]
-fn pd_14_leases_moved_to_other_frontends_are_not_renewed() {
+fn leases_moved_to_other_frontends_are_not_renewed() {
     let (mut fx, address, delegated) = with_leases();
     apply_network(&mut fx, moved_to_another_server("fe-d"));
     let renew = |listed: &[&str]| {
@@ -139,8 +143,9 @@ fn pd_14_leases_moved_to_other_frontends_are_not_renewed() {
     assert!(fx.discarded(Discard::AnothersLease) + fx.discarded(Discard::NothingToSay) > 0);
 }
 
+// Covers PD-14.
 #[test]
-fn pd_14_renew_only_pool_serves_only_existing_clients() {
+fn renew_only_pool_serves_only_existing_clients() {
     let (mut fx, address, delegated) = with_leases();
     let mut wire = network();
     wire.version = 2;
@@ -154,15 +159,19 @@ fn pd_14_renew_only_pool_serves_only_existing_clients() {
         8,
     ));
     wire.relationships[0].pools.push("a2".into());
-    (wire.pools[0].id, wire.pools[1].id, wire.pools[2].id) = (1, 2, 8);
+    wire.pools[0].id = 1;
+    wire.pools[1].id = 2;
+    wire.pools[2].id = 8;
     apply_network(&mut fx, wire);
     fx.grant(PoolId(8), 0);
+
     for message in [Msg::renew(), Msg::request()] {
         let reply = fx
             .send(message.na(1, &[&address]).pd(1, &[&delegated]))
             .expect("a Reply");
         assert_eq!(reply.na().lifetimes_of(&address), Some((3000, 4000)));
     }
+
     let new = Msg::bare(crate::codec::wire::msg::SOLICIT)
         .client(&[0, 4, 9, 9, 1, 1])
         .na(1, &[&address]);
@@ -174,17 +183,22 @@ fn pd_14_renew_only_pool_serves_only_existing_clients() {
 }
 
 /// While other frontends serve a pool, they may reassign its addresses.
+// Covers R5.
 #[test]
-fn r5_stale_leases_are_not_extended_when_pool_moves_back() {
+fn stale_leases_are_not_extended_when_pool_moves_back() {
     let (mut fx, address, _) = with_leases();
     apply_network(&mut fx, moved_to_another_server("fe-d"));
+
     let mut back = reshaped();
     back.version = 3;
-    (back.pools[0].id, back.pools[1].id) = (20, 21);
+    back.pools[0].id = 20;
+    back.pools[1].id = 21;
     apply_network(&mut fx, back);
     assert!(fx.send(Msg::renew().na(1, &[&address])).is_none());
+
     let prefix = super::fixture::prefix(&address);
-    let (kind, state) = (IaKind::Na, LeaseState::Active);
+    let kind = IaKind::Na;
+    let state = LeaseState::Active;
     let lease = fx.lease_record(prefix, PoolId(20), kind, super::message::DUID, 1, state);
     fx.event(StoreEvent::Lease(Arc::new(lease)));
     let reply = fx
@@ -194,8 +208,9 @@ fn r5_stale_leases_are_not_extended_when_pool_moves_back() {
 }
 
 /// The client must not have to wait for the range, which stays closed for hours.
+// Covers R7.
 #[test]
-fn r7_renewing_freed_lease_in_closed_range_assigns_another() {
+fn renewing_freed_lease_in_closed_range_assigns_another() {
     let mut fx = Fixture::new();
     fx.lease(
         "2001:db8:1::1c10",
@@ -216,13 +231,13 @@ fn r7_renewing_freed_lease_in_closed_range_assigns_another() {
 }
 
 /// The prefix moves to other frontends and the address stays, but a client can have only one server.
+// Covers PD-14.
 #[test]
-fn pd_14_moved_lease_is_replaced_when_leases_are_split_across_servers() {
+fn moved_lease_is_replaced_when_leases_are_split_across_servers() {
     let (mut fx, address, delegated) = with_leases();
     let mut wire = moved_to_another_server("fe-d");
-    let (a1, p1) = ("a1".to_owned(), "p1".to_owned());
-    wire.relationships[0].pools = vec![a1, "rest".into(), "p2".into()];
-    wire.relationships[1].pools = vec![p1];
+    wire.relationships[0].pools = vec!["a1".into(), "rest".into(), "p2".into()];
+    wire.relationships[1].pools = vec!["p1".into()];
     wire.pools.push(pool(
         "p2",
         "lan",
@@ -234,6 +249,7 @@ fn pd_14_moved_lease_is_replaced_when_leases_are_split_across_servers() {
     wire.pools[3].id = 11;
     apply_network(&mut fx, wire);
     fx.grant(PoolId(11), 0);
+
     // The store reports the prefix's new pool.
     let prefix = super::fixture::prefix(&delegated);
     let lease = fx.lease_record(
@@ -245,6 +261,7 @@ fn pd_14_moved_lease_is_replaced_when_leases_are_split_across_servers() {
         LeaseState::Active,
     );
     fx.event(StoreEvent::Lease(Arc::new(lease)));
+
     let reply = fx
         .send(Msg::renew().na(1, &[&address]).pd(1, &[&delegated]))
         .expect("a Reply");
@@ -277,8 +294,9 @@ fn moved_lease_is_forgotten_after_expiry() {
     assert_eq!(known(&fx), 0);
 }
 
+// Covers PD-04.
 #[test]
-fn pd_04_matching_length_hint_keeps_renew_only_prefix() {
+fn matching_length_hint_keeps_renew_only_prefix() {
     let (mut fx, _, delegated) = with_leases();
     let mut wire = network();
     wire.version = 2;
@@ -292,9 +310,12 @@ fn pd_04_matching_length_hint_keeps_renew_only_prefix() {
         4,
     ));
     wire.relationships[0].pools.push("p48".into());
-    (wire.pools[0].id, wire.pools[1].id, wire.pools[2].id) = (1, 2, 8);
+    wire.pools[0].id = 1;
+    wire.pools[1].id = 2;
+    wire.pools[2].id = 8;
     apply_network(&mut fx, wire);
     fx.grant(PoolId(8), 0);
+
     for (message, hint) in [
         (Msg::solicit(), "::/56"),
         (Msg::solicit(), "::/60"),
@@ -303,6 +324,7 @@ fn pd_04_matching_length_hint_keeps_renew_only_prefix() {
         let answer = fx.send(message.pd(1, &[hint])).expect("an answer");
         assert_eq!(answer.pd().one().to_string(), delegated, "{hint}");
     }
+
     let shorter = fx.send(Msg::request().pd(1, &["::/48"])).expect("a Reply");
     assert_eq!(shorter.pd().one().len_bits(), 48);
 }

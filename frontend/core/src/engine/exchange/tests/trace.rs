@@ -179,8 +179,9 @@ fn traces_new_extended_withdrawn_and_released_leases() {
     );
 }
 
+// Covers R5.
 #[test]
-fn r5_traces_extension_on_behalf_of_partner() {
+fn traces_extension_on_behalf_of_partner() {
     let mut fx = traced(Fixture::new(), vec![filter(1, duid(DUID))]);
     fx.lease("2001:db8:1::1810", DUID, 1, LeaseState::Active);
     fx.send(Msg::renew().na(1, &["2001:db8:1::1810"]))
@@ -329,8 +330,9 @@ fn traces_discard_reason_and_matches_malformed_message_by_sender() {
     assert_eq!(single_event(&mut fx).traces, [4]);
 }
 
+// Covers SV-152, SV-156.
 #[test]
-fn sv_152_sv_156_traces_relays_and_matches_link_layer_address() {
+fn traces_relays_and_matches_link_layer_address() {
     let mac = [2, 0, 0x5e, 0x10, 0, 1];
     let mut fx = traced(
         Fixture::new(),
@@ -414,8 +416,9 @@ fn no_events_without_matching_filter_or_connection() {
     assert!(reports(&mut fx).is_empty(), "disconnected");
 }
 
+// Covers SEC-06.
 #[test]
-fn sec_06_events_are_limited_and_drops_are_counted() {
+fn events_are_limited_and_drops_are_counted() {
     let mut fx = traced(Fixture::new(), vec![filter(1, duid(DUID))]);
     let flood = |fx: &mut Fixture, count: u16| {
         for n in 0..count {
@@ -449,8 +452,9 @@ fn sec_06_events_are_limited_and_drops_are_counted() {
     assert_eq!(single_event(&mut fx).relays[0].interface_id.len(), 256);
 }
 
+// Covers SV-157, SEC-01.
 #[test]
-fn sv_157_sec_01_traces_classes_and_rate_limiting() {
+fn traces_classes_and_rate_limiting() {
     let mut wire = network();
     wire.classes = vec![v1::Class {
         name: "phones".into(),
@@ -472,8 +476,9 @@ fn sv_157_sec_01_traces_classes_and_rate_limiting() {
     assert_eq!(decision(&last), ("discarded", "rate_limited"));
 }
 
+// Covers SV-157.
 #[test]
-fn sv_157_traces_class_test_results_up_to_a_limit() {
+fn traces_class_test_results_up_to_a_limit() {
     let class = |name: &str, test: &str| v1::Class {
         name: name.into(),
         test: test.into(),
@@ -515,8 +520,9 @@ fn sv_157_traces_class_test_results_up_to_a_limit() {
     );
 }
 
+// Covers SV-305, SEC-02.
 #[test]
-fn sv_305_sec_02_traces_why_ia_is_refused() {
+fn traces_why_ia_is_refused() {
     let trace = |change: &dyn Fn(&mut v1::Network), message: Msg| {
         let mut wire = network();
         change(&mut wire);
@@ -540,8 +546,9 @@ fn sv_305_sec_02_traces_why_ia_is_refused() {
     assert!(notes.contains("IAID 2: no pool of this type"), "{notes}");
 }
 
+// Covers SEC-07.
 #[test]
-fn sec_07_traces_option_codes_but_not_values() {
+fn traces_option_codes_but_not_values() {
     let mut wire = network();
     wire.options
         .as_mut()

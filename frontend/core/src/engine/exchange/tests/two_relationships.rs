@@ -45,16 +45,20 @@ fn one_relationship_answers_solicit_and_all_answer_late_ones() {
     let mut r1 = Fixture::with("fe-a", shared("fe-d"));
     let mut r2 = Fixture::with("fe-c", shared("fe-d"));
     r2.grant(PoolId(3), 0);
+
     let mut by_r1 = 0;
     for n in 0..200 {
-        let (a, c) = (r1.send(solicit_from(n)), r2.send(solicit_from(n)));
+        let a = r1.send(solicit_from(n));
+        let c = r2.send(solicit_from(n));
         assert!(a.is_some() != c.is_some(), "client {n}");
         if let Some(answer) = a {
             assert_eq!(answer.server_id.as_deref(), Some(SERVER_DUID));
             by_r1 += 1;
         }
+
         let late = solicit_from(n).xid([9, 9, 9]).elapsed_ms(600);
-        let (a, c) = (r1.send(late.clone()), r2.send(late));
+        let a = r1.send(late.clone());
+        let c = r2.send(late);
         assert!(
             a.is_some() && c.is_some(),
             "both serve a client that has waited"
@@ -96,8 +100,9 @@ fn rebind_is_answered_only_for_own_pools() {
     );
 }
 
+// Covers FO-103.
 #[test]
-fn fo_103_shared_frontend_answers_as_addressed_server() {
+fn shared_frontend_answers_as_addressed_server() {
     let mut fx = Fixture::with("fe-a", shared("fe-a"));
     fx.grant(PoolId(3), 0);
     fx.liveness("fe-c", false);
@@ -141,8 +146,9 @@ fn pd_solicit_from(n: u16) -> Msg {
         .pd(1, &[])
 }
 
+// Covers SV-305.
 #[test]
-fn sv_305_shared_frontend_assigns_from_either_relationship() {
+fn shared_frontend_assigns_from_either_relationship() {
     let mut fx = Fixture::with("fe-a", shared("fe-a"));
     fx.grant(PoolId(3), 0);
     fx.liveness("fe-c", false);
@@ -166,8 +172,9 @@ fn sv_305_shared_frontend_assigns_from_either_relationship() {
     assert!(refused.count() > 5);
 }
 
+// Covers SV-305.
 #[test]
-fn sv_305_no_refusal_while_other_relationship_awaits_range() {
+fn no_refusal_while_other_relationship_awaits_range() {
     let mut wire = shared("fe-a");
     wire.pools.retain(|pool| pool.name != "p1");
     let prefixes = pool(

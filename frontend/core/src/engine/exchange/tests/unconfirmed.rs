@@ -86,8 +86,9 @@ fn other(kind: u8) -> Msg {
     Msg::bare(kind).client(OTHER_DUID)
 }
 
+// Covers R11.
 #[test]
-fn r11_a_returning_client_gets_a_different_lease() {
+fn a_returning_client_gets_a_different_lease() {
     for text in ALL {
         for state in [Active, Released, Expired] {
             let hinting = [
@@ -105,8 +106,9 @@ fn r11_a_returning_client_gets_a_different_lease() {
     }
 }
 
+// Covers R11.
 #[test]
-fn r11_a_renewal_confirms_a_lease_that_cannot_have_expired() {
+fn a_renewal_confirms_a_lease_that_cannot_have_expired() {
     for text in ALL {
         for message in [Msg::renew(), Msg::rebind()] {
             let mut fx = restored(text, Active, Restored);
@@ -119,8 +121,9 @@ fn r11_a_renewal_confirms_a_lease_that_cannot_have_expired() {
     }
 }
 
+// Covers R11.
 #[test]
-fn r11_a_client_that_cannot_be_confirmed_moves_when_it_retransmits() {
+fn a_client_that_cannot_be_confirmed_moves_when_it_retransmits() {
     for text in ALL {
         for (state, confirmation) in [(Active, Outdated), (Active, Disputed), (Expired, Outdated)] {
             let mut fx = restored(text, state, confirmation);
@@ -150,8 +153,9 @@ fn r11_a_client_that_cannot_be_confirmed_moves_when_it_retransmits() {
     }
 }
 
+// Covers R11.
 #[test]
-fn r11_another_clients_claim_is_reported_and_not_withdrawn() {
+fn another_clients_claim_is_reported_and_not_withdrawn() {
     for text in ALL {
         let mut fx = restored(text, Active, Restored);
         assert_eq!(
@@ -174,8 +178,9 @@ fn r11_another_clients_claim_is_reported_and_not_withdrawn() {
     }
 }
 
+// Covers R11.
 #[test]
-fn r11_without_a_replacement_neither_client_is_answered() {
+fn without_a_replacement_neither_client_is_answered() {
     for text in ALL {
         let mut fx = Fixture::loading("fe-a", network());
         fx.load_done();

@@ -6,8 +6,9 @@ use crate::codec::Discard;
 use crate::codec::wire::msg;
 use crate::engine::{Engine, Limits, Packet, Settings};
 
+// Covers SV-131.
 #[test]
-fn sv_131_invalid_messages_are_discarded_and_counted() {
+fn invalid_messages_are_discarded_and_counted() {
     let mut fx = Fixture::new();
     let cases: Vec<(Msg, Discard)> = vec![
         (Msg::bare(msg::SOLICIT).na(1, &[]), Discard::NoClientId),
@@ -48,8 +49,9 @@ fn sv_131_invalid_messages_are_discarded_and_counted() {
     }
 }
 
+// Covers SV-134.
 #[test]
-fn sv_134_direct_unicast_is_discarded_and_relayed_unicast_is_not() {
+fn direct_unicast_is_discarded_and_relayed_unicast_is_not() {
     let mut fx = Fixture::new();
     let message = Msg::solicit().na(1, &[]);
     assert!(
