@@ -56,8 +56,9 @@ pub fn may_lead(candidate: LogEnd, evidence: &Evidence) -> bool {
 mod tests {
     use super::*;
 
+    // Covers R11.
     #[test]
-    fn r11_a_leader_needs_the_committed_entries_unless_no_node_has_them() {
+    fn a_leader_needs_the_committed_entries_unless_no_node_has_them() {
         let log = |index| LogEnd { term: 2, index };
         for (phase, all_present, committed, expected) in [
             (Phase::Running, false, 50, [true, true]),

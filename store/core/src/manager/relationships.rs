@@ -322,8 +322,9 @@ mod tests {
     }
 
     /// Covers every pair of statuses.
+    // Covers FO-706.
     #[test]
-    fn fo_706_state_is_derived_from_both_partners_status() {
+    fn state_is_derived_from_both_partners_status() {
         use PartnerStatus::{
             DeclaredDown, Draining, Loading, NeverSeen, Serving, Stopped, Unreachable,
         };
@@ -357,8 +358,9 @@ mod tests {
         }
     }
 
+    // Covers FO-204.
     #[test]
-    fn fo_204_a_standalone_relationship_is_normal_while_it_serves() {
+    fn a_standalone_relationship_is_normal_while_it_serves() {
         let alone = relationship(false);
         let state_for = |status| evaluate(&alone, &|_: &FrontendId| status).0;
         assert_eq!(state_for(PartnerStatus::Serving), RelationshipState::Normal);
@@ -376,8 +378,9 @@ mod tests {
         );
     }
 
+    // Covers FO-706.
     #[test]
-    fn fo_706_transitions_are_automatic_and_reported_once() {
+    fn transitions_are_automatic_and_reported_once() {
         let mut states = RelationshipStates::default();
         let pair = [relationship(true)];
         let at = ClusterTime::from_millis;
@@ -420,8 +423,9 @@ mod tests {
         assert_eq!((now.state, now.since), (RelationshipState::Normal, at(6)));
     }
 
+    // Covers FO-206.
     #[test]
-    fn fo_206_link_down_and_link_up_are_each_reported_once() {
+    fn link_down_and_link_up_are_each_reported_once() {
         let mut wire = leasehold_proto::v1::Network {
             links: vec![leasehold_proto::v1::Link {
                 name: "lan".into(),

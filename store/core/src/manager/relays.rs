@@ -174,8 +174,9 @@ mod tests {
 
     /// With separate announcements, each partner would briefly assume that the relay reaches only itself, and both
     /// would answer.
+    // Covers FO-910.
     #[test]
-    fn fo_910_new_relay_is_announced_for_both_partners_together() {
+    fn new_relay_is_announced_for_both_partners_together() {
         let [a, b, late] = ["fe-a", "fe-b", "fe-c"].map(|name| FrontendId::new(name).unwrap());
         let mut relays = Relays::default();
         for frontend in [&a, &b, &late] {

@@ -42,8 +42,9 @@ mod tests {
     use super::*;
     use std::time::Duration;
 
+    // Covers FO-906.
     #[test]
-    fn fo_906_cluster_time_advances_monotonically_from_last_commit() {
+    fn cluster_time_advances_monotonically_from_last_commit() {
         let at = LocalTime::from_millis(5_000);
         let clock = LeaderClock::start(ClusterTime::from_millis(70_000), at);
         assert_eq!(clock.stamp(at), ClusterTime::from_millis(70_000));

@@ -203,13 +203,16 @@ fn newest_data_is_restored() {
 
 #[test]
 fn accidental_cluster_is_a_source_only_if_it_adds_something() {
-    let (alive, restarted) = (survey("Ldd", OTHER, &PAIR), survey("Ldd", OTHER, &[]));
+    let alive = survey("Ldd", OTHER, &PAIR);
+    let restarted = survey("Ldd", OTHER, &[]);
+
     let plan = restore(&alive, &[data(OTHER, 0, &PAIR)]);
     assert_eq!(
         (plan.source, plan.lost, plan.wait_ms),
         (None, Some(LOST), Some(0))
     );
     assert_eq!(plan.replaced, [LOST, OTHER].into());
+
     assert_eq!(
         restore(&restarted, &[backup(LOST, 5), data(OTHER, 0, &PAIR)]).source,
         Some(0)
@@ -221,8 +224,9 @@ fn accidental_cluster_is_a_source_only_if_it_adds_something() {
     assert_eq!(restore(&alive, &[data(OTHER, 1, &PAIR)]).source, Some(0));
 }
 
+// Covers R11.
 #[test]
-fn r11_sessions_prove_nothing_if_leases_of_another_history_are_discarded() {
+fn sessions_prove_nothing_if_leases_of_another_history_are_discarded() {
     let plan = restore(
         &survey("Ldd", OTHER, &PAIR),
         &[backup(LOST, 5), data(OTHER, 1, &PAIR)],
@@ -397,8 +401,9 @@ fn with_unknown_leases() -> Survey {
     survey
 }
 
+// Covers R11.
 #[test]
-fn r11_a_reverted_site_is_restored_and_its_sessions_prove_nothing() {
+fn a_reverted_site_is_restored_and_its_sessions_prove_nothing() {
     let declared = (
         survey("L", LOST, &[]),
         Options {

@@ -26,7 +26,8 @@ impl Machine {
 #[test]
 fn a_violation_is_reported_and_counted_but_changes_no_row() {
     let batch = CommandBatch::new(ClusterTime::ZERO, Vec::new());
-    let (mut healthy, mut faulty) = (Machine::default(), Machine::default());
+    let mut healthy = Machine::default();
+    let mut faulty = Machine::default();
     // The first entry sets the format, which rebuilds the list of unsettled pools.
     healthy.apply(LogIndex(1), &batch);
     faulty.apply(LogIndex(1), &batch);

@@ -232,15 +232,19 @@ mod tests {
         #[test]
         fn holds_match_one_time_per_address(steps in prop::collection::vec((0..8usize, 0..8usize, 1..9u64), 0..8)) {
             let span = |from: usize, to: usize| (u128::MAX - 7 + from as u128, u128::MAX - 7 + to as u128);
-            let (mut holds, mut model) = (Holds::default(), [None; 8]);
+            let mut holds = Holds::default();
+            let mut model = [None; 8];
             holds.inherit(ClusterTime::ZERO, ClusterTime::ZERO);
             for (one, other, ms) in steps {
-                let (from, to, until) = (one.min(other), one.max(other), ClusterTime::from_millis(ms));
+                let from = one.min(other);
+                let to = one.max(other);
+                let until = ClusterTime::from_millis(ms);
                 holds.cover(span(from, to), Hold { until, ..Hold::default() });
                 for time in &mut model[from..=to] {
                     *time = Some(until).max(*time);
                 }
             }
+
             let holds = Holds::from_row(&holds.to_row().unwrap()).unwrap();
             for from in 0..8 {
                 for to in from..8 {

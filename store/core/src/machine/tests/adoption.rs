@@ -10,14 +10,16 @@ use leasehold_proto::v1;
 /// `a` has crashed and opened a new session, and its old range is closed. `b` is its partner.
 fn after_a_crash() -> (Fixture, Epoch, Epoch) {
     let mut fx = Fixture::new();
-    let (old, b) = (fx.open("a"), fx.open("b"));
+    let old = fx.open("a");
+    let b = fx.open("b");
     fx.grant(old, 1);
     let a = fx.open("a");
     (fx, a, b)
 }
 
+// Covers FO-209, R7.
 #[test]
-fn fo_209_r7_either_partner_adopts_lease_lost_in_crash() {
+fn either_partner_adopts_lease_lost_in_crash() {
     for by_the_partner in [false, true] {
         let (mut fx, a, b) = after_a_crash();
         let by = if by_the_partner { b } else { a };
@@ -37,8 +39,9 @@ fn fo_209_r7_either_partner_adopts_lease_lost_in_crash() {
     }
 }
 
+// Covers R7.
 #[test]
-fn r7_address_that_ever_had_a_record_is_not_adopted() {
+fn address_that_ever_had_a_record_is_not_adopted() {
     let (mut fx, a, b) = after_a_crash();
     fx.report(a, fx.update(UpdateKind::Adopt, address(0x10), 1))
         .unwrap();
@@ -65,8 +68,9 @@ fn r7_address_that_ever_had_a_record_is_not_adopted() {
     assert_eq!(refused, UpdateRefusal::NotAdopted);
 }
 
+// Covers R7.
 #[test]
-fn r7_adoption_requires_range_owned_by_another_session() {
+fn adoption_requires_range_owned_by_another_session() {
     let (mut fx, a, b) = after_a_crash();
     // The range was never granted.
     let refused = fx
@@ -84,8 +88,9 @@ fn r7_adoption_requires_range_owned_by_another_session() {
         .unwrap();
 }
 
+// Covers R7.
 #[test]
-fn r7_uncleanly_reclaimed_range_allows_no_adoption() {
+fn uncleanly_reclaimed_range_allows_no_adoption() {
     let (mut fx, _, b) = after_a_crash();
     fx.advance_with(b, 3 * AUTONOMY_SECS);
     let again = fx.open("a");
@@ -105,10 +110,12 @@ fn r7_uncleanly_reclaimed_range_allows_no_adoption() {
     }
 }
 
+// Covers R7.
 #[test]
-fn r7_the_late_promise_of_the_crashed_session_merges_into_the_adopted_lease() {
+fn the_late_promise_of_the_crashed_session_merges_into_the_adopted_lease() {
     let mut fx = Fixture::new();
-    let (old, b) = (fx.open("a"), fx.open("b"));
+    let old = fx.open("a");
+    let b = fx.open("b");
     fx.grant(old, 1);
     fx.open("a");
     fx.report(b, fx.update(UpdateKind::Adopt, address(0x10), 1))
@@ -120,14 +127,17 @@ fn r7_the_late_promise_of_the_crashed_session_merges_into_the_adopted_lease() {
 }
 
 /// The session that promised the lease first was superseded before the adoption. It may still extend the lease.
+// Covers R2, R7.
 #[test]
-fn r2_r7_original_session_blocks_freeing_of_adopted_lease() {
+fn original_session_blocks_freeing_of_adopted_lease() {
     let mut fx = Fixture::new();
-    let (old, b) = (fx.open("a"), fx.open("b"));
+    let old = fx.open("a");
+    let b = fx.open("b");
     fx.grant(old, 1);
     let a = fx.open("a");
     fx.report(a, fx.update(UpdateKind::Adopt, address(0x10), 1))
         .unwrap();
+
     let mut release = fx.update(UpdateKind::Release, address(0x10), 1);
     release.base_version = fx.index();
     fx.report(b, release).unwrap();
@@ -138,13 +148,15 @@ fn r2_r7_original_session_blocks_freeing_of_adopted_lease() {
         LeaseState::Released,
         "the old session may be extending it while disconnected"
     );
+
     fx.acknowledge(old);
     assert_eq!(fx.state(address(0x10)), LeaseState::Free);
 }
 
 /// The range owner may have reassigned the free address without reporting it yet.
+// Covers R7.
 #[test]
-fn r7_freed_address_is_not_adopted_for_its_last_client() {
+fn freed_address_is_not_adopted_for_its_last_client() {
     let mut fx = Fixture::new();
     let a = fx.open("a");
     fx.grant(a, 1);
@@ -163,12 +175,15 @@ fn r7_freed_address_is_not_adopted_for_its_last_client() {
 
 /// A session may fully expire in the same entry that carries its closing batch. The batch's updates are refused, so
 /// its ranges must not count as cleanly returned.
+// Covers R4, R7.
 #[test]
-fn r4_r7_fully_expired_session_cannot_close_cleanly() {
+fn fully_expired_session_cannot_close_cleanly() {
     let mut fx = Fixture::new();
-    let (old, b) = (fx.open("a"), fx.open("b"));
+    let old = fx.open("a");
+    let b = fx.open("b");
     fx.grant(old, 1);
     let a = fx.open("a");
+
     for _ in 0..20 {
         fx.advance(10);
         for partner in [a, b] {
@@ -176,6 +191,7 @@ fn r4_r7_fully_expired_session_cannot_close_cleanly() {
         }
     }
     fx.wait(3 * AUTONOMY_SECS);
+
     let mut last = fx.batch(old);
     last.updates
         .push(fx.update(UpdateKind::Promise, address(0x10), 1));
@@ -189,7 +205,9 @@ fn r4_r7_fully_expired_session_cannot_close_cleanly() {
             .collect::<Vec<_>>(),
         [UpdateRefusal::Fenced]
     );
-    let (a, b) = (fx.open("a"), fx.open("b"));
+
+    let a = fx.open("a");
+    let b = fx.open("b");
     assert!(fx.grant(b, 1).iter().any(|range| range.index == 0));
     let refused = fx
         .report(a, fx.update(UpdateKind::Adopt, address(0x10), 1))
@@ -201,10 +219,12 @@ fn r4_r7_fully_expired_session_cannot_close_cleanly() {
     );
 }
 
+// Covers R7, R10.
 #[test]
-fn r7_r10_a_reserved_address_is_not_adopted() {
+fn a_reserved_address_is_not_adopted() {
     let (mut fx, _, b) = after_a_crash();
-    let (duid, fixed) = (vec![0, 3, 0, 1, 9], vec![address(0x10).into()]);
+    let duid = vec![0, 3, 0, 1, 9];
+    let fixed = vec![address(0x10).into()];
     let host = v1::Host {
         name: "printer".into(),
         duid,
@@ -215,35 +235,42 @@ fn r7_r10_a_reserved_address_is_not_adopted() {
         hosts: vec![host],
         replace: true,
     }]);
+
     let refused = fx
         .report(b, fx.update(UpdateKind::Adopt, address(0x10), 1))
         .unwrap_err();
     assert_eq!(refused, UpdateRefusal::NotAdopted);
 }
 
+// Covers R7.
 #[test]
-fn r7_a_free_lease_returns_to_its_client_only_if_its_range_has_no_owner() {
+fn a_free_lease_returns_to_its_client_only_if_its_range_has_no_owner() {
     let mut fx = Fixture::new();
-    let (a, b) = (fx.open("a"), fx.open("b"));
+    let a = fx.open("a");
+    let b = fx.open("b");
     let ranges = fx.grant(a, 1);
     fx.promise(a, address(0x10), 1).unwrap();
     fx.advance_with(a, 180);
     assert_eq!(fx.state(address(0x10)), LeaseState::Free);
+
     let adopt = |fx: &mut Fixture, client| {
         fx.report(b, fx.update(UpdateKind::Adopt, address(0x10), client))
             .err()
     };
     assert_eq!(adopt(&mut fx, 1), Some(UpdateRefusal::NotAdopted));
+
     fx.return_ranges(a, &ranges);
     assert_eq!(adopt(&mut fx, 2), Some(UpdateRefusal::NotAdopted));
     assert_eq!(adopt(&mut fx, 1), None);
     assert_eq!(fx.state(address(0x10)), LeaseState::Active);
 }
 
+// Covers R7.
 #[test]
-fn r7_a_cleanly_returned_range_allows_adoption_under_its_next_owner() {
+fn a_cleanly_returned_range_allows_adoption_under_its_next_owner() {
     let mut fx = Fixture::new();
-    let (a, b) = (fx.open("a"), fx.open("b"));
+    let a = fx.open("a");
+    let b = fx.open("b");
     let ranges = fx.grant(a, 1);
     fx.return_ranges(a, &ranges);
     assert!(fx.grant(a, 4).contains(&ranges[0]));

@@ -20,11 +20,14 @@ fn unbounded(fx: &Fixture, client: u8) -> LeaseUpdate {
     }
 }
 
+// Covers R3, R4.
 #[test]
-fn r3_r4_impossible_times_are_clamped() {
+fn impossible_times_are_clamped() {
     let mut fx = Fixture::new();
-    let (a, b) = (fx.open("a"), fx.open("b"));
+    let a = fx.open("a");
+    let b = fx.open("b");
     fx.grant(a, 1);
+
     fx.report(a, unbounded(&fx, 1)).unwrap();
     let lease = fx.lease(address(0x10)).clone();
     let hour = Duration::from_secs(3600);
@@ -37,12 +40,14 @@ fn r3_r4_impossible_times_are_clamped() {
         "{lease:?}"
     );
     assert!(lease.client_last_contact < fx.now() + hour);
+
     // Repeating the update barely advances the times.
     for _ in 0..100 {
         fx.report(a, unbounded(&fx, 1)).unwrap();
     }
     assert!(fx.lease(address(0x10)).acked_until < fx.now() + 2 * hour);
     assert_eq!(fx.machine.counters().times_bounded, 101);
+
     // The lease therefore expires and is freed, although its session is silent.
     for _ in 0..10 {
         fx.advance_with(b, 1000);
@@ -50,12 +55,15 @@ fn r3_r4_impossible_times_are_clamped() {
     assert_eq!(fx.state(address(0x10)), LeaseState::Free);
 }
 
+// Covers R3, R4.
 #[test]
-fn r3_r4_quarantine_ends_regardless_of_reported_times() {
+fn quarantine_ends_regardless_of_reported_times() {
     let mut fx = Fixture::new();
-    let (a, b) = (fx.open("a"), fx.open("b"));
+    let a = fx.open("a");
+    let b = fx.open("b");
     fx.grant(a, 1);
     fx.report(a, unbounded(&fx, 1)).unwrap();
+
     let decline = LeaseUpdate {
         kind: UpdateKind::Decline,
         base_version: fx.index(),
@@ -63,14 +71,16 @@ fn r3_r4_quarantine_ends_regardless_of_reported_times() {
     };
     fx.report(a, decline).unwrap();
     assert_eq!(fx.state(address(0x10)), LeaseState::Abandoned);
+
     for _ in 0..10 {
         fx.advance_with(b, 1000);
     }
     assert_eq!(fx.state(address(0x10)), LeaseState::Free);
 }
 
+// Covers R3, R4.
 #[test]
-fn r3_r4_valid_promise_of_disconnected_frontend_is_not_clamped() {
+fn valid_promise_of_disconnected_frontend_is_not_clamped() {
     let mut fx = Fixture::new();
     let a = fx.open("a");
     fx.grant(a, 1);
@@ -92,8 +102,9 @@ fn r3_r4_valid_promise_of_disconnected_frontend_is_not_clamped() {
     assert_eq!(fx.machine.counters().times_bounded, 0);
 }
 
+// Covers R3.
 #[test]
-fn r3_clamped_contact_time_is_not_counted_as_a_fault() {
+fn clamped_contact_time_is_not_counted_as_a_fault() {
     let mut fx = Fixture::new();
     let a = fx.open("a");
     fx.grant(a, 1);
@@ -111,8 +122,9 @@ fn r3_clamped_contact_time_is_not_counted_as_a_fault() {
     assert_eq!(fx.machine.counters().times_bounded, 0);
 }
 
+// Covers R3, R4.
 #[test]
-fn r3_r4_previously_configured_lifetime_is_not_clamped() {
+fn previously_configured_lifetime_is_not_clamped() {
     let mut fx = Fixture::new();
     let a = fx.open("a");
     fx.grant(a, 1);
@@ -129,8 +141,9 @@ fn r3_r4_previously_configured_lifetime_is_not_clamped() {
     assert_eq!(fx.machine.counters().times_bounded, 0);
 }
 
+// Covers FO-410.
 #[test]
-fn fo_410_configured_infinite_lifetimes_are_accepted() {
+fn configured_infinite_lifetimes_are_accepted() {
     let mut fx = Fixture::new();
     let mut infinite = network();
     infinite.pools[0].valid_lifetime_secs = u32::MAX;
@@ -158,8 +171,9 @@ fn older_format_does_not_clamp_times() {
     assert_eq!(fx.lease(address(0x10)).valid_until, ClusterTime::NEVER);
 }
 
+// Covers SEC-02.
 #[test]
-fn sec_02_a_link_has_no_more_free_records_than_it_may_have_leases() {
+fn a_link_has_no_more_free_records_than_it_may_have_leases() {
     let mut fx = Fixture::new();
     let mut bounded = network();
     bounded.links[0].limits = Some(v1::Limits {

@@ -6,8 +6,9 @@ use leasehold_model::session::StoreEvent;
 use leasehold_proto::lease::LeaseState;
 use leasehold_proto::types::ClusterId;
 
+// Covers FO-113.
 #[test]
-fn fo_113_configuration_is_versioned_and_broadcast() {
+fn configuration_is_versioned_and_broadcast() {
     let mut fx = Fixture::new();
     let expecting = |version: u64| match network_command(network()) {
         Command::ApplyNetwork { network, about, .. } => Command::ApplyNetwork {
@@ -58,8 +59,9 @@ fn an_inconsistent_configuration_leaves_no_trace() {
 }
 
 /// Some clients reject other types or truncate longer DUIDs.
+// Covers SV-105.
 #[test]
-fn sv_105_server_duid_is_type_ll_except_in_first_release_entries() {
+fn server_duid_is_type_ll_except_in_first_release_entries() {
     let duid = |fx: &Fixture| {
         fx.machine.network().unwrap().relationships[0]
             .server_duid
@@ -91,8 +93,9 @@ fn sv_105_server_duid_is_type_ll_except_in_first_release_entries() {
     assert_eq!(duid(&old), before);
 }
 
+// Covers FO-908.
 #[test]
-fn fo_908_ids_and_server_duids_are_stable_by_name() {
+fn ids_and_server_duids_are_stable_by_name() {
     let mut fx = Fixture::new();
     let before = fx.machine.network().unwrap().clone();
     let mut longer = network();
@@ -132,8 +135,9 @@ fn an_entry_without_defaults_is_refused() {
     );
 }
 
+// Covers FO-102.
 #[test]
-fn fo_102_a_pool_in_two_relationships_is_refused_and_nothing_changes() {
+fn a_pool_in_two_relationships_is_refused_and_nothing_changes() {
     let mut fx = Fixture::new();
     let mut twice = network();
     let second = leasehold_proto::v1::Relationship {
@@ -155,11 +159,13 @@ fn fo_102_a_pool_in_two_relationships_is_refused_and_nothing_changes() {
 #[test]
 fn new_generation_grants_nothing_that_the_old_one_holds() {
     let mut fx = Fixture::new();
-    let (a, b) = (fx.open("a"), fx.open("b"));
+    let a = fx.open("a");
+    let b = fx.open("b");
     fx.grant(a, 1);
     fx.grant(b, 1);
     fx.promise(a, address(0x10), 1).unwrap();
     let old = fx.pool();
+
     let mut resized = network();
     resized.pools[0].range_bits = Some(1);
     fx.configure(&resized);
@@ -169,9 +175,11 @@ fn new_generation_grants_nothing_that_the_old_one_holds() {
         LeaseState::Active,
         "no lease is deleted"
     );
+
     // Ranges of the old generation are still owned by sessions that have not read the configuration.
     let granted = fx.grant(b, 8);
     assert!(!granted.iter().any(|r| r.index < 4), "{granted:?}");
+
     fx.acknowledge(a);
     fx.acknowledge(b);
     // The lease has migrated to the new generation, and the old one is deleted.

@@ -6,12 +6,15 @@ use leasehold_model::session::UpdateRefusal;
 use leasehold_proto::lease::{LeaseState, UpdateKind};
 use leasehold_proto::time::{ClusterTime, Lifetime};
 
+// Covers FO-808, R8.
 #[test]
-fn fo_808_r8_first_committed_lease_wins_and_conflict_is_recorded() {
+fn first_committed_lease_wins_and_conflict_is_recorded() {
     let mut fx = Fixture::new();
-    let (a, b) = (fx.open("a"), fx.open("b"));
+    let a = fx.open("a");
+    let b = fx.open("b");
     fx.grant(a, 1);
     fx.promise(a, address(0x10), 1).unwrap();
+
     // The operator is wrong: `a` is only disconnected, and promises the same address to client 2.
     let unreported = fx.update(UpdateKind::Promise, address(0x10), 2);
     let newest = fx.machine.newest_epoch();
@@ -19,11 +22,13 @@ fn fo_808_r8_first_committed_lease_wins_and_conflict_is_recorded() {
         frontend: frontend("a"),
         newest,
     }]);
+
     assert_eq!(
         fx.report(a, unreported).unwrap_err(),
         UpdateRefusal::OtherClient
     );
     assert_eq!(fx.state(address(0x10)), LeaseState::Active);
+
     let conflicts: Vec<_> = fx.machine.conflicts().collect();
     let [(1, conflict)] = conflicts[..] else {
         panic!("{conflicts:?}")
@@ -37,10 +42,12 @@ fn fo_808_r8_first_committed_lease_wins_and_conflict_is_recorded() {
     fx.acknowledge(b);
 }
 
+// Covers R9.
 #[test]
-fn r9_two_addresses_from_two_sessions_are_kept_and_recorded() {
+fn two_addresses_from_two_sessions_are_kept_and_recorded() {
     let mut fx = Fixture::new();
-    let (a, b) = (fx.open("a"), fx.open("b"));
+    let a = fx.open("a");
+    let b = fx.open("b");
     fx.grant(a, 1);
     fx.grant(b, 1);
     fx.promise(a, address(0x10), 1).unwrap();
@@ -66,10 +73,12 @@ fn r9_two_addresses_from_two_sessions_are_kept_and_recorded() {
     assert_eq!(fx.machine.conflicts().count(), 1);
 }
 
+// Covers R9.
 #[test]
-fn r9_replacing_address_of_removed_pool_is_not_a_conflict() {
+fn replacing_address_of_removed_pool_is_not_a_conflict() {
     let mut fx = Fixture::new();
-    let (a, b) = (fx.open("a"), fx.open("b"));
+    let a = fx.open("a");
+    let b = fx.open("b");
     fx.grant(a, 1);
     fx.promise(a, address(0x10), 1).unwrap();
     let mut moved = network();
@@ -86,7 +95,8 @@ fn r9_replacing_address_of_removed_pool_is_not_a_conflict() {
 #[test]
 fn conflicts_are_bounded_and_survive_a_restart() {
     let mut fx = Fixture::new();
-    let (a, _b) = (fx.open("a"), fx.open("b"));
+    let a = fx.open("a");
+    let _b = fx.open("b");
     fx.grant(a, 1);
     fx.promise(a, address(0x10), 1).unwrap();
     for _ in 0..1005 {
@@ -100,21 +110,28 @@ fn conflicts_are_bounded_and_survive_a_restart() {
 
 /// The record belongs to a later assignment, so its `acked_until` must not apply to the old session. Otherwise the
 /// late promise would be recorded as a conflict.
+// Covers R4.
 #[test]
-fn r4_expired_sessions_late_promise_from_replaced_pool_is_fenced() {
+fn expired_sessions_late_promise_from_replaced_pool_is_fenced() {
     let mut fx = Fixture::new();
-    let (old, b) = (fx.open("a"), fx.open("b"));
+    let old = fx.open("a");
+    let b = fx.open("b");
     fx.grant(old, 2);
+
     // This lease never ends, so the old pool is not forgotten.
     let mut infinite = fx.update(UpdateKind::Promise, address(0x14), 7);
-    (infinite.valid_until, infinite.valid) = (ClusterTime::NEVER, Lifetime::INFINITE);
-    (infinite.preferred, infinite.ack_until) = (Lifetime::INFINITE, ClusterTime::NEVER);
+    infinite.valid_until = ClusterTime::NEVER;
+    infinite.valid = Lifetime::INFINITE;
+    infinite.preferred = Lifetime::INFINITE;
+    infinite.ack_until = ClusterTime::NEVER;
     fx.report(old, infinite).unwrap();
+
     let late = fx.update(UpdateKind::Promise, address(0x10), 1);
     fx.open("a");
     let mut resized = network();
     resized.pools[0].range_bits = Some(1);
     fx.configure(&resized);
+
     fx.advance_with(b, 1200);
     while !fx.grant(b, 1).is_empty() {}
     fx.promise(b, address(0x10), 1).unwrap();

@@ -185,7 +185,8 @@ impl Fixture {
 
     /// Jumps both the log index and the clock to `to`.
     pub(super) fn catch_up(&mut self, to: u64) {
-        (self.index, self.now_ms) = (to, to);
+        self.index = to;
+        self.now_ms = to;
     }
 
     /// Advances the clock without applying an entry.

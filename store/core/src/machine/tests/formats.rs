@@ -73,8 +73,10 @@ fn formerly_valid_configuration_still_applies_but_cannot_be_proposed() {
 /// address is then adopted.
 fn is_adopted_after(remove_format: u32, add_format: u32) -> bool {
     let mut fx = Fixture::new();
-    let (a, b) = (fx.open("a"), fx.open("b"));
+    let a = fx.open("a");
+    let b = fx.open("b");
     fx.grant(a, 2);
+
     let mut elsewhere = network();
     elsewhere.pools[0].name = "other".into();
     elsewhere.pools[0].first[14] = 1;
@@ -82,6 +84,7 @@ fn is_adopted_after(remove_format: u32, add_format: u32) -> bool {
     elsewhere.relationships[0].pools = vec!["other".into()];
     fx.promise(a, address(0x11), 1).unwrap();
     fx.apply_as(remove_format, vec![network_command(elsewhere)]);
+
     for epoch in [a, b] {
         let mut batch = fx.batch(epoch);
         batch.acked_index = fx.index();
@@ -92,6 +95,7 @@ fn is_adopted_after(remove_format: u32, add_format: u32) -> bool {
         1,
         "the pool's addresses are recorded"
     );
+
     fx.apply_as(add_format, vec![network_command(network())]);
     let pool = fx.pool();
     for _ in 0..3 {
@@ -104,6 +108,7 @@ fn is_adopted_after(remove_format: u32, add_format: u32) -> bool {
         matches!(state, None | Some(LeaseState::Free)),
         "it has run out: {state:?}"
     );
+
     let mut batch = fx.batch(a);
     batch.requests.push(RangeRequest::new(pool, 4));
     fx.apply_as(add_format, vec![Command::Session(Arc::new(batch))]);
@@ -111,8 +116,9 @@ fn is_adopted_after(remove_format: u32, add_format: u32) -> bool {
     fx.report(b, claim).is_ok()
 }
 
+// Covers R7.
 #[test]
-fn r7_grants_of_removed_pool_are_not_adopted_in_any_format() {
+fn grants_of_removed_pool_are_not_adopted_in_any_format() {
     for (out, back) in [(2, 2), (2, 3), (3, 2), (3, 3)] {
         assert!(!is_adopted_after(out, back), "format {out}, then {back}");
     }

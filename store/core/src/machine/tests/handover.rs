@@ -68,8 +68,9 @@ fn range_of_a(fx: &Fixture, index: u64, owner: Epoch, closed: bool) -> RangeReco
     }
 }
 
+// Covers FO-907.
 #[test]
-fn fo_907_the_wait_ends_when_the_last_frontend_has_handed_over_and_old_leases_stay_held() {
+fn the_wait_ends_when_the_last_frontend_has_handed_over_and_old_leases_stay_held() {
     let (mut fx, [old_a, old_b]) = restored(true);
     let leases = vec![
         fx.update(UpdateKind::Promise, address(0x11), 1),
@@ -110,12 +111,15 @@ fn fo_907_the_wait_ends_when_the_last_frontend_has_handed_over_and_old_leases_st
     );
 }
 
+// Covers FO-907.
 #[test]
-fn fo_907_ranges_of_terminated_sessions_wait_the_full_time() {
+fn ranges_of_terminated_sessions_wait_the_full_time() {
     let mut old = Fixture::new();
-    let (crashed, old_b) = (old.open("a"), old.open("b"));
+    let crashed = old.open("a");
+    let old_b = old.open("b");
     old.grant(crashed, 1);
     let crashed_later = old.open("a");
+
     let mut fx = restore_from(&old, true);
     let old_a = old.open("a");
     let part = Handover {
@@ -125,13 +129,15 @@ fn fo_907_ranges_of_terminated_sessions_wait_the_full_time() {
     let a = hand_over(&mut fx, "a", part);
     let part = empty_handover(&fx, old_b);
     hand_over(&mut fx, "b", part);
+
     assert_eq!(granted(&mut fx, a), [1, 3]);
     fx.advance_with(a, wait_secs() + 20);
     assert_eq!(granted(&mut fx, a), [0, 2]);
 }
 
+// Covers FO-907.
 #[test]
-fn fo_907_inconsistent_handover_does_not_end_the_wait() {
+fn inconsistent_handover_does_not_end_the_wait() {
     type Tamper = fn(&Fixture, &mut Handover);
     let cases: [(&str, bool, Tamper); 6] = [
         ("no operator confirmation", false, |_, _| {}),
@@ -162,8 +168,9 @@ fn fo_907_inconsistent_handover_does_not_end_the_wait() {
     }
 }
 
+// Covers FO-907.
 #[test]
-fn fo_907_later_lease_wins_regardless_of_handover_order() {
+fn later_lease_wins_regardless_of_handover_order() {
     for is_stale_first in [true, false] {
         let (mut fx, [old_a, old_b]) = restored(true);
         let mut stale = vec![
@@ -202,13 +209,16 @@ fn fo_907_later_lease_wins_regardless_of_handover_order() {
     }
 }
 
+// Covers R11.
 #[test]
-fn r11_registrations_are_matched_by_address_and_keep_their_remaining_time() {
-    let (mut old, mut file) = (Fixture::new(), network());
+fn registrations_are_matched_by_address_and_keep_their_remaining_time() {
+    let mut old = Fixture::new();
+    let mut file = network();
     file.links[0].register_addresses = true;
     old.configure(&file);
     let epoch = old.open("a");
     let mut fx = restore_from(&old, false);
+
     let binding = fx.update(UpdateKind::Promise, address(0x99), 1).binding;
     let [time, valid_until] = [500_000, 530_000].map(ClusterTime::from_millis);
     let address = address(0x99).bits();
@@ -225,6 +235,7 @@ fn r11_registrations_are_matched_by_address_and_keep_their_remaining_time() {
         registrations,
         ..empty_handover(&fx, epoch)
     };
+
     hand_over(&mut fx, "a", part);
     let recorded = fx.machine.registration(address).unwrap();
     assert_eq!(

@@ -213,7 +213,9 @@ fn reserve_and_renew(fx: &mut Fixture, a: Epoch, at: Prefix) -> SessionBatch {
         replace: false,
     }]);
     fx.acknowledge(a);
-    let (mut batch, base_version) = (fx.batch(a), fx.machine.reservation(at).unwrap().since);
+
+    let mut batch = fx.batch(a);
+    let base_version = fx.machine.reservation(at).unwrap().since;
     batch.fixed.push(LeaseUpdate {
         base_version,
         ack_until: ClusterTime::ZERO,
@@ -225,12 +227,14 @@ fn reserve_and_renew(fx: &mut Fixture, a: Epoch, at: Prefix) -> SessionBatch {
 #[test]
 fn a_reserved_pool_lease_ends_once_and_in_its_pool() {
     for end in [Released, Expired] {
-        let ((mut fx, a), at) = (serving(), address(0x10));
+        let (mut fx, a) = serving();
+        let at = address(0x10);
         let pools = vec!["pool".into()];
         fx.apply(vec![Command::PutHook(HookSettings {
             pools,
             ..settings("all")
         })]);
+
         fx.promise(a, at, 1).unwrap();
         fx.wait(1);
         let mut batch = reserve_and_renew(&mut fx, a, at);
@@ -238,6 +242,7 @@ fn a_reserved_pool_lease_ends_once_and_in_its_pool() {
             batch.updates.push(fx.update(UpdateKind::Release, at, 1));
             batch.fixed.push(fx.update(UpdateKind::Release, at, 1));
         }
+
         fx.send(batch);
         fx.advance_with(a, 3000);
         let events = deliver(&mut fx).into_iter().filter(|kind| *kind != Renewed);
@@ -247,7 +252,8 @@ fn a_reserved_pool_lease_ends_once_and_in_its_pool() {
 
 #[test]
 fn a_fixed_lease_expires_once() {
-    let ((mut fx, a), at) = (serving(), address(0x100));
+    let (mut fx, a) = serving();
+    let at = address(0x100);
     let batch = reserve_and_renew(&mut fx, a, at);
     fx.send(batch);
     fx.advance_with(a, 180);

@@ -42,7 +42,9 @@ fn imported_lease_is_honoured_until_it_expires() {
     assert_eq!(import(&mut fx, lease(0x10, 1, 100), false), Taken);
     assert_eq!(import(&mut fx, lease(0x10, 1, 100), false), Known);
     assert_eq!(import(&mut fx, lease(0x1f, 3, 100), false), Taken);
-    let (a, b) = (fx.open("a"), fx.open("b"));
+
+    let a = fx.open("a");
+    let b = fx.open("b");
     let granted = fx.request(a, fx.pool(), 1);
     assert!(
         granted
@@ -54,6 +56,7 @@ fn imported_lease_is_honoured_until_it_expires() {
         UpdateRefusal::OtherClient
     );
     fx.promise(b, address(0x1f), 3).unwrap();
+
     let mut fx = fx.restarted();
     fx.advance(100);
     assert_eq!(fx.state(address(0x10)), LeaseState::Active);
@@ -210,7 +213,8 @@ fn declined_import_is_quarantined_and_infinite_import_has_bounded_ack() {
 #[test]
 fn hardware_address_identifies_the_host() {
     let mut fx = Fixture::new();
-    let (link_layer, fixed) = (vec![0, 1, 2, 0, 0, 0, 0, 9], vec![address(0x98).into()]);
+    let link_layer = vec![0, 1, 2, 0, 0, 0, 0, 9];
+    let fixed = vec![address(0x98).into()];
     fx.apply(vec![Command::PutHosts {
         hosts: vec![v1::Host {
             name: "h".into(),
@@ -220,6 +224,7 @@ fn hardware_address_identifies_the_host() {
         }],
         replace: false,
     }]);
+
     for (hardware, change) in [
         (&[2, 0, 0, 0, 0, 8][..], Refused),
         (&[], ImportChange::PerhapsFixed),
@@ -236,7 +241,8 @@ fn hardware_address_identifies_the_host() {
 #[test]
 fn hardware_address_takes_precedence_over_duid() {
     let mut fx = Fixture::new();
-    let (link_layer, fixed) = (vec![0, 1, 2, 0, 0, 0, 0, 9], vec![address(0x11).into()]);
+    let link_layer = vec![0, 1, 2, 0, 0, 0, 0, 9];
+    let fixed = vec![address(0x11).into()];
     fx.apply(vec![Command::PutHosts {
         hosts: vec![v1::Host {
             name: "h".into(),
@@ -246,13 +252,16 @@ fn hardware_address_takes_precedence_over_duid() {
         }],
         replace: false,
     }]);
-    let (duid, hardware_address) = (vec![0, 3, 0, 1, 2, 0, 0, 0, 0, 9], vec![2, 0, 0, 0, 0, 8]);
+
+    let duid = vec![0, 3, 0, 1, 2, 0, 0, 0, 0, 9];
+    let hardware_address = vec![2, 0, 0, 0, 0, 8];
     let cloned = v1::ImportedLease {
         duid,
         hardware_address,
         ..lease(0x11, 1, 100)
     };
     assert_eq!(import(&mut fx, cloned.clone(), false), Taken);
+
     let a = fx.open("a");
     fx.acknowledge(a);
     fx.advance(1);

@@ -71,7 +71,8 @@ fn stop(fx: &mut Fixture, epoch: Epoch) -> Applied {
 
 /// Applies entries until nothing is due, also on a restarted replica. Returns the rows written by each.
 fn finish(fx: &mut Fixture) -> Vec<usize> {
-    let (mut restarted, mut rows) = (fx.restarted(), Vec::new());
+    let mut restarted = fx.restarted();
+    let mut rows = Vec::new();
     while fx.machine.next_due().is_some_and(|due| due <= fx.now()) {
         let applied = fx.apply(Vec::new());
         assert_eq!(restarted.apply(Vec::new()).rows, applied.rows);
@@ -83,7 +84,8 @@ fn finish(fx: &mut Fixture) -> Vec<usize> {
 
 /// Runs an operation at two sizes.
 fn assert_linear_in_bounded_steps(rows_per_entry: impl Fn(usize) -> Vec<usize>) {
-    let (small, large) = (rows_per_entry(40), rows_per_entry(160));
+    let small = rows_per_entry(40);
+    let large = rows_per_entry(160);
     assert!(
         large.iter().all(|rows| *rows <= 2 * STEP_MAX + 100),
         "{large:?}"

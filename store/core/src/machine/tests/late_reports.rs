@@ -10,8 +10,9 @@ use leasehold_proto::types::Iaid;
 /// A session has then fully expired for new leases, but not for acknowledged ones.
 const PAST_MCLT_SECS: u64 = AUTONOMY_SECS + 2 * MCLT_SECS as u64;
 
+// Covers R4.
 #[test]
-fn r4_a_late_extension_is_accepted_until_the_acknowledged_time() {
+fn a_late_extension_is_accepted_until_the_acknowledged_time() {
     let mut fx = Fixture::new();
     let a = fx.open("a");
     fx.grant(a, 1);
@@ -39,8 +40,9 @@ fn r4_a_late_extension_is_accepted_until_the_acknowledged_time() {
     );
 }
 
+// Covers R4, R6.
 #[test]
-fn r4_r6_a_newer_lease_does_not_delay_the_fencing_of_a_superseded_session() {
+fn a_newer_lease_does_not_delay_the_fencing_of_a_superseded_session() {
     for (format, refusal) in [
         (2, None),
         (3, Some(UpdateRefusal::Fenced)),
@@ -62,10 +64,12 @@ fn r4_r6_a_newer_lease_does_not_delay_the_fencing_of_a_superseded_session() {
     }
 }
 
+// Covers R2.
 #[test]
-fn r2_ended_lease_waits_for_a_superseded_session_whose_first_batch_is_late() {
+fn ended_lease_waits_for_a_superseded_session_whose_first_batch_is_late() {
     let mut fx = Fixture::new();
-    let (old, b) = (fx.open("a"), fx.open("b"));
+    let old = fx.open("a");
+    let b = fx.open("b");
     fx.grant(b, 1);
     fx.promise(b, address(0x10), 1).unwrap();
     fx.open("a");
@@ -83,15 +87,18 @@ fn r2_ended_lease_waits_for_a_superseded_session_whose_first_batch_is_late() {
 }
 
 /// A restarted replica defers all blocked leases at once. One that did so in steps would free others later.
+// Covers R2.
 #[test]
-fn r2_leases_being_freed_are_deferred_at_once_if_a_first_batch_is_late() {
-    let (first, last) = (0x1000, 0x1000 + 3 * u16::try_from(STEP_MAX).unwrap() - 1);
+fn leases_being_freed_are_deferred_at_once_if_a_first_batch_is_late() {
+    let first = 0x1000;
+    let last = 0x1000 + 3 * u16::try_from(STEP_MAX).unwrap() - 1;
     let mut network = ending_at(last);
     network.pools[0].first = address(first).bits().to_be_bytes().to_vec();
     network.pools[0].range_bits = Some(10);
     let mut fx = Fixture::new();
     fx.configure(&network);
-    let (old, b) = (fx.open("a"), fx.open("b"));
+    let old = fx.open("a");
+    let b = fx.open("b");
     fx.grant(b, 6);
     for kind in [UpdateKind::Promise, UpdateKind::Release] {
         let mut batch = fx.batch(b);
@@ -112,8 +119,9 @@ fn r2_leases_being_freed_are_deferred_at_once_if_a_first_batch_is_late() {
     assert!(fx.machine.next_due().unwrap() > fx.now(), "no step remains");
 }
 
+// Covers R12.
 #[test]
-fn r12_the_nonce_of_the_last_batch_is_recorded() {
+fn the_nonce_of_the_last_batch_is_recorded() {
     let mut fx = Fixture::new();
     let a = fx.open("a");
     let mut batch = fx.batch(a);

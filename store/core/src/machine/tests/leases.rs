@@ -9,13 +9,15 @@ use leasehold_proto::types::Epoch;
 /// Both partners with a range each: `a` owns ::10 to ::13, `b` ::14 to ::17.
 fn partners() -> (Fixture, Epoch, Epoch) {
     let mut fx = Fixture::new();
-    let (a, b) = (fx.open("a"), fx.open("b"));
+    let a = fx.open("a");
+    let b = fx.open("b");
     assert_eq!((fx.grant(a, 1).len(), fx.grant(b, 1).len()), (1, 1));
     (fx, a, b)
 }
 
+// Covers R1.
 #[test]
-fn r1_a_lease_outside_the_sessions_grants_is_refused() {
+fn a_lease_outside_the_sessions_grants_is_refused() {
     let (mut fx, a, b) = partners();
     assert_eq!(
         fx.promise(b, address(0x10), 1).unwrap_err(),
@@ -32,8 +34,9 @@ fn r1_a_lease_outside_the_sessions_grants_is_refused() {
     fx.promise(a, address(0x10), 1).unwrap();
 }
 
+// Covers R3.
 #[test]
-fn r3_acknowledgements_merge_by_maximum_within_an_assignment() {
+fn acknowledgements_merge_by_maximum_within_an_assignment() {
     let (mut fx, a, _) = partners();
     fx.promise(a, address(0x10), 1).unwrap();
     let acked = fx.lease(address(0x10)).acked_until;
@@ -57,8 +60,9 @@ fn r3_acknowledgements_merge_by_maximum_within_an_assignment() {
 
 /// While `acked_until` does not advance, later promises are shorter but end at the same time. The client may still
 /// rely on the longest, so the margin must cover it.
+// Covers R4.
 #[test]
-fn r4_expiry_margin_covers_longest_outstanding_promise() {
+fn expiry_margin_covers_longest_outstanding_promise() {
     let (mut fx, a, b) = partners();
     let long = fx.update(UpdateKind::Promise, address(0x10), 1);
     fx.report(a, long.clone()).unwrap();
@@ -74,8 +78,9 @@ fn r4_expiry_margin_covers_longest_outstanding_promise() {
     );
 }
 
+// Covers R5.
 #[test]
-fn r5_either_partner_extends_only_for_the_same_client() {
+fn either_partner_extends_only_for_the_same_client() {
     let (mut fx, a, b) = partners();
     fx.promise(a, address(0x10), 1).unwrap();
     let applied = fx.promise(b, address(0x10), 1).unwrap();
@@ -92,8 +97,9 @@ fn r5_either_partner_extends_only_for_the_same_client() {
     );
 }
 
+// Covers R2.
 #[test]
-fn r2_expired_lease_is_freed_after_both_partners_acknowledge() {
+fn expired_lease_is_freed_after_both_partners_acknowledge() {
     let (mut fx, a, b) = partners();
     fx.promise(a, address(0x10), 1).unwrap();
     fx.advance(u64::from(MCLT_SECS) + 20);
@@ -117,8 +123,9 @@ fn r2_expired_lease_is_freed_after_both_partners_acknowledge() {
     fx.promise(a, address(0x10), 2).unwrap();
 }
 
+// Covers R2.
 #[test]
-fn r2_an_extension_before_the_acknowledgement_revives_an_expired_lease() {
+fn an_extension_before_the_acknowledgement_revives_an_expired_lease() {
     let (mut fx, a, b) = partners();
     fx.promise(a, address(0x10), 1).unwrap();
     fx.advance(u64::from(MCLT_SECS) + 20);
@@ -141,8 +148,9 @@ fn r2_an_extension_before_the_acknowledgement_revives_an_expired_lease() {
     assert_eq!(fx.state(address(0x10)), LeaseState::Expired);
 }
 
+// Covers R2.
 #[test]
-fn r2_silent_partner_blocks_lease_until_fully_expired() {
+fn silent_partner_blocks_lease_until_fully_expired() {
     let (mut fx, a, b) = partners();
     fx.promise(a, address(0x10), 1).unwrap();
     let acked = fx.lease(address(0x10)).acked_until;
@@ -167,8 +175,9 @@ fn r2_silent_partner_blocks_lease_until_fully_expired() {
 }
 
 /// With no active session, every index counts as acknowledged, but the lease must still not be freed immediately.
+// Covers R2.
 #[test]
-fn r2_lease_waits_for_full_expiry_when_all_sessions_are_silent() {
+fn lease_waits_for_full_expiry_when_all_sessions_are_silent() {
     let (mut fx, a, _) = partners();
     fx.promise(a, address(0x10), 1).unwrap();
     let acked = fx.lease(address(0x10)).acked_until;
@@ -184,8 +193,9 @@ fn r2_lease_waits_for_full_expiry_when_all_sessions_are_silent() {
     assert!(freed_at.expect("it is freed in the end") > promised);
 }
 
+// Covers R2.
 #[test]
-fn r2_a_release_is_refused_when_the_partner_changed_the_record_since() {
+fn a_release_is_refused_when_the_partner_changed_the_record_since() {
     let (mut fx, a, b) = partners();
     fx.promise(a, address(0x10), 1).unwrap();
     let seen = fx.lease(address(0x10)).version;
@@ -207,8 +217,9 @@ fn r2_a_release_is_refused_when_the_partner_changed_the_record_since() {
 
 /// While disconnected, `a` extends and then releases a lease that `b` also extends. On reconnecting, `a` reports its
 /// old promise first, which must not hide the change by `b`.
+// Covers R2.
 #[test]
-fn r2_a_late_promise_does_not_hide_the_partners_change_from_a_release() {
+fn a_late_promise_does_not_hide_the_partners_change_from_a_release() {
     let (mut fx, a, b) = partners();
     fx.promise(a, address(0x10), 1).unwrap();
     let seen = fx.lease(address(0x10)).version;
@@ -226,8 +237,9 @@ fn r2_a_late_promise_does_not_hide_the_partners_change_from_a_release() {
     assert_eq!(fx.state(address(0x10)), LeaseState::Released);
 }
 
+// Covers R2.
 #[test]
-fn r2_a_release_of_another_clients_lease_changes_nothing() {
+fn a_release_of_another_clients_lease_changes_nothing() {
     let (mut fx, a, _) = partners();
     fx.promise(a, address(0x10), 1).unwrap();
     let update = fx.update(UpdateKind::Release, address(0x10), 2);
@@ -242,8 +254,9 @@ fn r2_a_release_of_another_clients_lease_changes_nothing() {
     );
 }
 
+// Covers FO-509.
 #[test]
-fn fo_509_declined_address_is_unavailable_until_quarantine_ends() {
+fn declined_address_is_unavailable_until_quarantine_ends() {
     let (mut fx, a, b) = partners();
     fx.promise(a, address(0x10), 1).unwrap();
     let update = fx.update(UpdateKind::Decline, address(0x10), 1);
@@ -261,8 +274,9 @@ fn fo_509_declined_address_is_unavailable_until_quarantine_ends() {
     assert_eq!(fx.state(address(0x10)), LeaseState::Free);
 }
 
+// Covers FO-410.
 #[test]
-fn fo_410_an_infinite_lease_never_expires() {
+fn an_infinite_lease_never_expires() {
     let (mut fx, a, _) = partners();
     let mut infinite = network();
     infinite.pools[0].valid_lifetime_secs = u32::MAX;
@@ -277,8 +291,9 @@ fn fo_410_an_infinite_lease_never_expires() {
     assert_eq!(fx.state(address(0x10)), LeaseState::Active);
 }
 
+// Covers R9.
 #[test]
-fn r9_a_binding_keeps_all_its_leases() {
+fn a_binding_keeps_all_its_leases() {
     let (mut fx, a, b) = partners();
     fx.promise(a, address(0x10), 1).unwrap();
     fx.promise(b, address(0x14), 1).unwrap();
@@ -292,8 +307,9 @@ fn r9_a_binding_keeps_all_its_leases() {
     assert_eq!(held, [address(0x10), address(0x14)]);
 }
 
+// Covers SEC-01.
 #[test]
-fn sec_01_lease_churn_does_not_leak_timers() {
+fn lease_churn_does_not_leak_timers() {
     let (mut fx, a, b) = partners();
     for n in 0..3000 {
         fx.tick();
@@ -317,8 +333,9 @@ fn sec_01_lease_churn_does_not_leak_timers() {
 }
 
 /// A crashed session can keep ended leases from becoming free for days.
+// Covers SEC-01.
 #[test]
-fn sec_01_blocked_lease_churn_does_not_leak_timers() {
+fn blocked_lease_churn_does_not_leak_timers() {
     let (mut fx, _crashed, b) = partners();
     let a = fx.open("a");
     fx.grant(b, 1);
@@ -338,14 +355,16 @@ fn sec_01_blocked_lease_churn_does_not_leak_timers() {
     );
 }
 
+// Covers R2.
 #[test]
-fn r2_promise_reported_after_quarantine_prevents_freeing() {
+fn promise_reported_after_quarantine_prevents_freeing() {
     let mut wire = network();
     wire.pools[0].decline_quarantine_secs = 10;
     wire.pools[0].autonomy_ms = 100_000_000;
     let mut fx = Fixture::new();
     fx.configure(&wire);
-    let (a, disconnected) = (fx.open("a"), fx.open("b"));
+    let a = fx.open("a");
+    let disconnected = fx.open("b");
     fx.grant(a, 1);
     fx.promise(a, address(0x10), 1).unwrap();
     fx.acknowledge(disconnected);

@@ -34,8 +34,9 @@ fn a_lease_shows_the_client_with_the_latest_contact() {
     );
 }
 
+// Covers R2.
 #[test]
-fn r2_a_released_lease_is_not_freed_while_the_earlier_client_may_use_it() {
+fn a_released_lease_is_not_freed_while_the_earlier_client_may_use_it() {
     let (mut fx, a, [_, second]) = taken_over();
     fx.report(
         a,

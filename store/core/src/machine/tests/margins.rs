@@ -19,10 +19,13 @@ fn lowered() -> (Fixture, Epoch, Epoch) {
         timing,
         ..network()
     });
-    let (a, b) = (fx.open("a"), fx.open("b"));
+
+    let a = fx.open("a");
+    let b = fx.open("b");
     fx.grant(a, 1);
     fx.acknowledge(b);
     fx.promise(a, address(0x10), 1).unwrap();
+
     fx.configure(&network());
     (fx, a, b)
 }
@@ -35,8 +38,9 @@ fn secs_until_expired(fx: &mut Fixture, last: u16) -> u64 {
     fx.now().saturating_since(start).as_secs()
 }
 
+// Covers R4.
 #[test]
-fn r4_smaller_margin_applies_once_acknowledged_and_older_leases_expire() {
+fn smaller_margin_applies_once_acknowledged_and_older_leases_expire() {
     let (mut fx, a, b) = lowered();
     fx.acknowledge(a);
     fx.acknowledge(b);
@@ -46,8 +50,9 @@ fn r4_smaller_margin_applies_once_acknowledged_and_older_leases_expire() {
     assert_eq!(secs_until_expired(&mut fx, 0x11), u64::from(MCLT_SECS) + 7);
 }
 
+// Covers R4.
 #[test]
-fn r4_larger_margin_applies_until_silent_session_fully_expires() {
+fn larger_margin_applies_until_silent_session_fully_expires() {
     let (mut fx, a, _silent) = lowered();
     let acknowledged = u64::from(MCLT_SECS / 2 + VALID_SECS);
     assert!(acknowledged > AUTONOMY_SECS);

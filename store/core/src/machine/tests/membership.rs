@@ -10,7 +10,8 @@ use std::sync::Arc;
 /// Partner `b` has assigned two leases and reported one when it is removed from the configuration.
 fn with_removed_partner() -> (Fixture, Epoch, Epoch) {
     let mut fx = Fixture::new();
-    let (a, b) = (fx.open("a"), fx.open("b"));
+    let a = fx.open("a");
+    let b = fx.open("b");
     fx.grant(b, 1);
     fx.promise(b, address(0x10), 1).unwrap();
     let mut alone = network();
@@ -19,8 +20,9 @@ fn with_removed_partner() -> (Fixture, Epoch, Epoch) {
     (fx, a, b)
 }
 
+// Covers R4.
 #[test]
-fn r4_removed_frontend_may_report_until_it_acknowledges_removal() {
+fn removed_frontend_may_report_until_it_acknowledges_removal() {
     let (mut fx, _, b) = with_removed_partner();
     assert!(!fx.machine.is_configured(&frontend("b")) && fx.machine.admits(&frontend("b"), b));
     assert!(
@@ -48,8 +50,9 @@ fn r4_removed_frontend_may_report_until_it_acknowledges_removal() {
     fx.promise(b, address(0x11), 2).unwrap();
 }
 
+// Covers R2.
 #[test]
-fn r2_removed_frontend_blocks_nothing_after_acknowledging() {
+fn removed_frontend_blocks_nothing_after_acknowledging() {
     let (mut fx, a, b) = with_removed_partner();
     fx.acknowledge(b);
     fx.acknowledge(a);
@@ -71,8 +74,9 @@ fn r2_removed_frontend_blocks_nothing_after_acknowledging() {
     );
 }
 
+// Covers R4.
 #[test]
-fn r4_removed_frontend_fully_expires_even_if_it_keeps_sending() {
+fn removed_frontend_fully_expires_even_if_it_keeps_sending() {
     let (mut fx, a, b) = with_removed_partner();
     let mut accepted = 0;
     for _ in 0..200 {
@@ -96,7 +100,8 @@ fn r4_removed_frontend_fully_expires_even_if_it_keeps_sending() {
 #[test]
 fn format_2_accepts_updates_from_removed_frontend() {
     let (mut fx, _, b) = with_removed_partner();
-    let (mut ack, mut batch) = (fx.batch(b), fx.batch(b));
+    let mut ack = fx.batch(b);
+    let mut batch = fx.batch(b);
     ack.acked_index = fx.index();
     batch
         .updates
@@ -110,13 +115,16 @@ fn format_2_accepts_updates_from_removed_frontend() {
 
 /// A lease is waiting for `a` to fully expire when `b`, removed before the lease was created, sends its first batch.
 /// Only a node that has not restarted still has the timer for `a`.
+// Covers R2.
 #[test]
-fn r2_a_node_that_was_restarted_frees_leases_at_the_same_entry_as_the_others() {
+fn a_node_that_was_restarted_frees_leases_at_the_same_entry_as_the_others() {
     let mut fx = Fixture::new();
-    let (a, b) = (fx.open("a"), fx.open("b"));
+    let a = fx.open("a");
+    let b = fx.open("b");
     let mut alone = network();
     alone.relationships[0].secondary.clear();
     fx.configure(&alone);
+
     fx.grant(a, 1);
     let promise = fx.update(UpdateKind::Promise, address(0x10), 1);
     fx.report(
@@ -128,6 +136,7 @@ fn r2_a_node_that_was_restarted_frees_leases_at_the_same_entry_as_the_others() {
     )
     .unwrap();
     fx.promise(a, address(0x11), 2).unwrap();
+
     fx.apply(vec![Command::DeclareDown {
         frontend: frontend("a"),
         newest: a,
@@ -142,9 +151,11 @@ fn r2_a_node_that_was_restarted_frees_leases_at_the_same_entry_as_the_others() {
         },
     )
     .unwrap();
+
     fx.acknowledge(again);
     let no_ack = fx.batch(b);
     fx.send(no_ack);
+
     let mut restarted = fx.restarted();
     for _ in 0..40 {
         for fx in [&mut fx, &mut restarted] {

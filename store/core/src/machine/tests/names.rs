@@ -175,8 +175,9 @@ impl Fixture {
     }
 }
 
+// Covers DN-12, DN-17.
 #[test]
-fn dn_12_dn_17_a_renewal_sends_nothing_and_a_new_name_follows_the_removal_of_the_old() {
+fn a_renewal_sends_nothing_and_a_new_name_follows_the_removal_of_the_old() {
     let (mut fx, a) = serving();
     fx.assign_name(a, 0x10, 1, "pc");
     assert_eq!(
@@ -204,8 +205,9 @@ fn dn_12_dn_17_a_renewal_sends_nothing_and_a_new_name_follows_the_removal_of_the
     );
 }
 
+// Covers DN-14, DN-16.
 #[test]
-fn dn_14_dn_16_a_removal_outlives_the_lease_a_restart_and_a_late_result() {
+fn a_removal_outlives_the_lease_a_restart_and_a_late_result() {
     let (mut fx, a) = serving();
     fx.assign_name(a, 0x10, 1, "pc");
     let late = fx.result(FORWARD, Done);
@@ -225,8 +227,9 @@ fn dn_14_dn_16_a_removal_outlives_the_lease_a_restart_and_a_late_result() {
     );
 }
 
+// Covers DN-15.
 #[test]
-fn dn_15_name_is_kept_while_silent_frontend_may_extend_lease() {
+fn name_is_kept_while_silent_frontend_may_extend_lease() {
     let (mut fx, a) = serving();
     fx.assign_name(a, 0x10, 1, "pc");
     fx.updates();
@@ -240,8 +243,9 @@ fn dn_15_name_is_kept_while_silent_frontend_may_extend_lease() {
     assert_eq!(fx.machine.name_counts(), Default::default());
 }
 
+// Covers DN-15.
 #[test]
-fn dn_15_fixed_lease_ends_once_all_sessions_report_after_expiry() {
+fn fixed_lease_ends_once_all_sessions_report_after_expiry() {
     let (mut fx, a) = serving();
     let host = v1::Host {
         name: "h".into(),
@@ -476,15 +480,19 @@ fn hostname_stays_on_the_fixed_address_until_the_host_is_replaced() {
     assert_eq!(fx.published(), "db.lab 12");
 }
 
+// Covers R11.
 #[test]
-fn r11_restored_names_are_sent_again_and_unknown_ones_are_stray_only_after_the_wait() {
+fn restored_names_are_sent_again_and_unknown_ones_are_stray_only_after_the_wait() {
     let (mut old, a) = serving();
     old.assign_name(a, 0x10, 1, "pc");
     old.updates();
+
     let mut fx = restore_with(&old, RestoreOptions::default());
-    let (now, later) = (fx.machine.unix_ms(), fx.machine.unix_ms() + 10_000);
+    let now = fx.machine.unix_ms();
+    let later = fx.machine.unix_ms() + 10_000;
     assert!(fx.machine.is_receiving_handover(now) && !fx.machine.may_have_stray_names(now));
     assert!(fx.machine.may_have_stray_names(later) && !old.machine.may_have_stray_names(later));
+
     assert!(
         fx.machine
             .name_job(FORWARD, address(0x10).bits())
@@ -492,6 +500,7 @@ fn r11_restored_names_are_sent_again_and_unknown_ones_are_stray_only_after_the_w
             .is_unconfirmed
     );
     assert_eq!(fx.updates(), ["+AAAA pc.lab 10", "+PTR pc.lab 10"]);
+
     let strays = |fx: &Fixture| {
         [0x10, 0x11, 0xffff].map(|at| {
             fx.machine

@@ -60,7 +60,9 @@ fn restored(pools: &[v1::Pool]) -> Fixture {
 #[track_caller]
 fn open_pools(fx: &Fixture) -> Vec<String> {
     let mut fx = fx.restarted();
-    let (a, network) = (fx.open("a"), fx.machine.network().unwrap().clone());
+    let a = fx.open("a");
+    let network = fx.machine.network().unwrap().clone();
+
     let mut open = Vec::new();
     for pool in &network.pools {
         let grants = fx
@@ -97,8 +99,9 @@ fn open(
     }
 }
 
+// Covers R11.
 #[test]
-fn r11_a_pool_and_its_leases_wait_only_for_its_own_lifetimes() {
+fn a_pool_and_its_leases_wait_only_for_its_own_lifetimes() {
     let mut fx = restored(&[short(), long()]);
     fx.advance(wait_secs() - 5);
     assert_eq!(
@@ -119,8 +122,9 @@ fn r11_a_pool_and_its_leases_wait_only_for_its_own_lifetimes() {
     assert_eq!(open_pools(&fx), ["short", "long"]);
 }
 
+// Covers R11.
 #[test]
-fn r11_a_pool_waits_for_the_longest_lifetime_that_a_class_may_request() {
+fn a_pool_waits_for_the_longest_lifetime_that_a_class_may_request() {
     let lifetimes = Some(v1::Lifetimes {
         valid_max_secs: LONG_SECS,
         ..Default::default()
@@ -136,8 +140,9 @@ fn r11_a_pool_waits_for_the_longest_lifetime_that_a_class_may_request() {
     assert_eq!(open_pools(&fx), ["other"]);
 }
 
+// Covers R11.
 #[test]
-fn r11_a_pool_added_later_has_its_own_wait_unless_it_takes_over_addresses() {
+fn a_pool_added_later_has_its_own_wait_unless_it_takes_over_addresses() {
     for same_network in [false, true] {
         let mut fx = restore_with(
             &cluster(&[short(), long()]),
@@ -159,8 +164,9 @@ fn r11_a_pool_added_later_has_its_own_wait_unless_it_takes_over_addresses() {
     }
 }
 
+// Covers R11.
 #[test]
-fn r11_a_pool_that_was_retired_before_the_backup_still_counts() {
+fn a_pool_that_was_retired_before_the_backup_still_counts() {
     let mut old = cluster(&[pool("former", 0x10, 0x1f, LONG_SECS)]);
     old.configure(&site(&[
         pool("pool", 0x18, 0x2f, VALID_SECS),
@@ -171,10 +177,12 @@ fn r11_a_pool_that_was_retired_before_the_backup_still_counts() {
     assert_eq!(open_pools(&fx), ["other"]);
 }
 
+// Covers R11.
 #[test]
-fn r11_a_very_large_pool_added_later_waits_only_where_prefixes_were_delegated() {
+fn a_very_large_pool_added_later_waits_only_where_prefixes_were_delegated() {
     let bytes = |text| bits(text).to_be_bytes().to_vec();
-    let (first, last) = (bytes("2001:db8:2::"), bytes("2001:db8:2:ff::"));
+    let first = bytes("2001:db8:2::");
+    let last = bytes("2001:db8:2:ff::");
     let prefixes = v1::Pool {
         kind: v1::IaKind::Pd.into(),
         length_bits: 64,
@@ -183,6 +191,7 @@ fn r11_a_very_large_pool_added_later_waits_only_where_prefixes_were_delegated() 
         ..long()
     };
     let mut fx = restored(&[short(), prefixes]);
+
     let whole = |name, subnet: &str| {
         let prefix: Prefix = subnet.parse().unwrap();
         let [first, last] =
@@ -203,12 +212,14 @@ fn r11_a_very_large_pool_added_later_waits_only_where_prefixes_were_delegated() 
     network.links[0].prefixes = subnets
         .map(|(_, subnet)| subnet.parse::<Prefix>().unwrap().into())
         .into();
+
     fx.configure(&network);
     assert_eq!(open_pools(&fx), ["grown", "new"]);
 }
 
+// Covers R11.
 #[test]
-fn r11_one_pool_is_opened_for_good_but_not_for_the_next_restore() {
+fn one_pool_is_opened_for_good_but_not_for_the_next_restore() {
     let mut fx = restored(&[short(), long()]);
     let until = fx.machine.held_pools()["long"];
     assert_eq!(
@@ -231,8 +242,9 @@ fn r11_one_pool_is_opened_for_good_but_not_for_the_next_restore() {
     assert_eq!(open_pools(&restore_with(&fx, aged(1))).len(), 0);
 }
 
+// Covers R11.
 #[test]
-fn r11_only_a_pool_whose_addresses_were_not_in_use_can_be_declared_unused() {
+fn only_a_pool_whose_addresses_were_not_in_use_can_be_declared_unused() {
     let mut fx = restored(&[short(), long()]);
     fx.configure(&site(&[
         short(),
@@ -249,8 +261,9 @@ fn r11_only_a_pool_whose_addresses_were_not_in_use_can_be_declared_unused() {
     assert_eq!(open_pools(&fx), ["new"]);
 }
 
+// Covers R11.
 #[test]
-fn r11_a_clipped_range_does_not_grow_over_addresses_that_are_waiting() {
+fn a_clipped_range_does_not_grow_over_addresses_that_are_waiting() {
     let mut fx = restored(&[
         pool("short", 0x10, 0x11, VALID_SECS),
         pool("long", 0x12, 0x1f, LONG_SECS),
@@ -264,8 +277,9 @@ fn r11_a_clipped_range_does_not_grow_over_addresses_that_are_waiting() {
     assert!(fx.promise(a, address(0x13), 2).is_err());
 }
 
+// Covers R11.
 #[test]
-fn r11_a_second_restore_inherits_each_wait() {
+fn a_second_restore_inherits_each_wait() {
     let mut fx = restored(&[short(), long()]);
     fx.configure(&site(&[short(), pool("moved", 0x20, 0x2f, VALID_SECS)]));
     let mut fx = restore_with(&fx, aged(1));
@@ -273,8 +287,9 @@ fn r11_a_second_restore_inherits_each_wait() {
     assert_eq!(open_pools(&fx), ["short"]);
 }
 
+// Covers R11.
 #[test]
-fn r11_a_wait_of_format_4_keeps_its_length_through_an_upgrade_or_a_restore() {
+fn a_wait_of_format_4_keeps_its_length_through_an_upgrade_or_a_restore() {
     let mut old = cluster(&[short(), long()]);
     old.format = 4;
     let mut fx = restore_with(&old, aged(1));
@@ -293,8 +308,9 @@ fn r11_a_wait_of_format_4_keeps_its_length_through_an_upgrade_or_a_restore() {
     }
 }
 
+// Covers R11.
 #[test]
-fn r11_trusting_renewals_later_reaches_every_lease_in_bounded_steps() {
+fn trusting_renewals_later_reaches_every_lease_in_bounded_steps() {
     let mut old = cluster(&[v1::Pool {
         range_bits: Some(12),
         ..pool("short", 0x10, 0xfff, VALID_SECS)
@@ -310,8 +326,10 @@ fn r11_trusting_renewals_later_reaches_every_lease_in_bounded_steps() {
         .zip(0..)
         .for_each(|(update, iaid)| update.binding.iaid.0 = iaid);
     old.send(batch);
+
     let mut fx = restore_with(&old, aged(100));
-    let (until, mut after) = (fx.machine.grants_held_until(), None);
+    let until = fx.machine.grants_held_until();
+    let mut after = None;
     for expected in [
         Some(address(0x10 + u16::try_from(STEP_MAX).unwrap() - 1)),
         None,
@@ -328,6 +346,7 @@ fn r11_trusting_renewals_later_reaches_every_lease_in_bounded_steps() {
         assert_eq!(applied.outcomes, [Outcome::Overridden(Ok(expected))]);
         after = expected;
     }
+
     assert!((0x10..0x1000).all(|n| fx.lease(address(n)).confirmation == Confirmation::Restored));
     assert_eq!(fx.machine.grants_held_until(), until);
 }

@@ -78,12 +78,14 @@ fn is_accepted(change: impl Fn(&mut JournalOffer)) -> bool {
     is_accepted
 }
 
+// Covers R12.
 #[test]
-fn r12_journal_needs_its_session_and_a_terminated_writer() {
+fn journal_needs_its_session_and_a_terminated_writer() {
     assert!(is_accepted(|_| {}));
-    assert!(is_accepted(
-        |offer| (offer.host, offer.journal.is_sealed) = (REBOOTED, true)
-    ));
+    assert!(is_accepted(|offer| {
+        offer.host = REBOOTED;
+        offer.journal.is_sealed = true;
+    }));
     assert!(!is_accepted(|offer| offer.host = REBOOTED));
     assert!(!is_accepted(|offer| offer.host = HOST));
     assert!(!is_accepted(|offer| offer.host.lock_id = [4; 16]));
@@ -99,8 +101,9 @@ fn r12_journal_needs_its_session_and_a_terminated_writer() {
     assert!(!is_accepted(|offer| offer.journal.last_batch = UpdateSeq(2)));
 }
 
+// Covers R12.
 #[test]
-fn r12_working_set_reopens_the_other_ranges_since_format_5() {
+fn working_set_reopens_the_other_ranges_since_format_5() {
     for (format, host, closed) in [
         (5, REBOOTED, 1),
         (5, RESTARTED, 1),
@@ -135,8 +138,9 @@ fn r12_working_set_reopens_the_other_ranges_since_format_5() {
     }
 }
 
+// Covers R7, R12.
 #[test]
-fn r7_r12_a_reopened_range_allows_adoption() {
+fn a_reopened_range_allows_adoption() {
     let (mut fx, author) = crashed();
     let working_set = Some(Box::new(WorkingSet {
         author,
@@ -148,15 +152,18 @@ fn r7_r12_a_reopened_range_allows_adoption() {
         host: Some(REBOOTED),
         working_set,
     }]);
-    let (a, b) = (fx.open("a"), fx.open("b"));
+
+    let a = fx.open("a");
+    let b = fx.open("b");
     assert_eq!(fx.grant(a, 4).len(), 4);
     let adopted = fx.report(b, fx.update(UpdateKind::Adopt, address(0x10), 1));
     assert_eq!(adopted.err(), None);
 }
 
 /// A machine that was reverted with its memory reuses the numbers of the batches that it has forgotten.
+// Covers R12.
 #[test]
-fn r12_journal_continues_only_from_the_batch_that_the_store_applied() {
+fn journal_continues_only_from_the_batch_that_the_store_applied() {
     let (_, author) = crashed();
     let journal = JournalSummary {
         author,

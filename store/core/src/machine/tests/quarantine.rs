@@ -37,8 +37,9 @@ fn state_after(fx: &mut Fixture, a: Epoch, secs: u64) -> LeaseState {
     fx.state(address(0x10))
 }
 
+// Covers R2.
 #[test]
-fn r2_a_lease_that_an_operator_ends_waits_for_every_promise() {
+fn a_lease_that_an_operator_ends_waits_for_every_promise() {
     let (mut fx, a) = leased();
     assert!(quarantine(&mut fx, QuarantineAction::End, 1));
     assert_eq!(fx.take_changes(), [ChangeKind::Leased, ChangeKind::Ended]);

@@ -44,15 +44,18 @@ fn in_order() -> v1::Network {
     network
 }
 
+// Covers R11.
 #[test]
-fn r11_only_very_large_hashed_address_pools_are_random_and_skip_the_wait() {
+fn only_very_large_hashed_address_pools_are_random_and_skip_the_wait() {
     let mut prefixes = slash(64);
     let pool = &mut prefixes.pools[0];
-    (pool.kind, pool.length_bits) = (v1::IaKind::Pd.into(), 124);
+    pool.kind = v1::IaKind::Pd.into();
+    pool.length_bits = 124;
     pool.first = bits("2001:db8:2::").to_be_bytes().to_vec();
     pool.last = bits("2001:db8:2:0:ffff:ffff:ffff:fff0")
         .to_be_bytes()
         .to_vec();
+
     for (name, network, is_random) in [
         ("/64", slash(64), true),
         ("/68", slash(68), true),
@@ -71,6 +74,7 @@ fn r11_only_very_large_hashed_address_pools_are_random_and_skip_the_wait() {
                 .all(|range| (range.index >= 1 << 16) == is_random),
             "{name}: {ranges:?}"
         );
+
         let mut fx = restore_with(
             &old,
             RestoreOptions {
@@ -87,10 +91,12 @@ fn r11_only_very_large_hashed_address_pools_are_random_and_skip_the_wait() {
     }
 }
 
+// Covers R11.
 #[test]
-fn r11_positions_depend_on_the_entry_and_on_nothing_in_the_rows() {
+fn positions_depend_on_the_entry_and_on_nothing_in_the_rows() {
     let mut fx = with(&slash(64));
-    let (mut replica, mut reverted) = (fx.restarted(), fx.restarted());
+    let mut replica = fx.restarted();
+    let mut reverted = fx.restarted();
     reverted.seed = Some(9);
     let ranges = granted(&mut fx, 100);
     assert_eq!(granted(&mut replica, 100), ranges);
@@ -102,8 +108,9 @@ fn r11_positions_depend_on_the_entry_and_on_nothing_in_the_rows() {
     assert!((30..70).contains(&ranges.iter().filter(|range| range.index >= 1 << 31).count()));
 }
 
+// Covers R11.
 #[test]
-fn r11_without_entropy_the_lowest_ranges_are_granted_but_not_during_the_wait() {
+fn without_entropy_the_lowest_ranges_are_granted_but_not_during_the_wait() {
     let mut old = with(&slash(64));
     old.seed = None;
     assert_eq!(granted(&mut old, 1)[0].index, 0);
@@ -113,8 +120,9 @@ fn r11_without_entropy_the_lowest_ranges_are_granted_but_not_during_the_wait() {
     );
 }
 
+// Covers R10.
 #[test]
-fn r10_a_low_address_is_reserved_at_once_after_crashes() {
+fn a_low_address_is_reserved_at_once_after_crashes() {
     let mut fx = with(&slash(64));
     for _ in 0..5 {
         granted(&mut fx, 256);
@@ -166,8 +174,9 @@ fn an_upgrade_keeps_low_grants_and_leases_but_does_not_grant_those_ranges_again(
     );
 }
 
+// Covers R11.
 #[test]
-fn r11_a_format_4_cluster_opens_its_very_large_pools_when_it_is_upgraded_during_the_wait() {
+fn a_format_4_cluster_opens_its_very_large_pools_when_it_is_upgraded_during_the_wait() {
     for (network, opens) in [(slash(64), true), (slash(69), false)] {
         let mut old = with(&network);
         old.format = 4;
@@ -184,10 +193,12 @@ fn r11_a_format_4_cluster_opens_its_very_large_pools_when_it_is_upgraded_during_
     }
 }
 
+// Covers R7.
 #[test]
-fn r7_a_pool_that_replaces_a_random_one_adopts_nothing_in_its_ranges() {
+fn a_pool_that_replaces_a_random_one_adopts_nothing_in_its_ranges() {
     let mut fx = with(&slash(64));
-    let (a, b) = (fx.open("a"), fx.open("b"));
+    let a = fx.open("a");
+    let b = fx.open("b");
     let range = fx.grant(a, 1)[0];
     let used = first_address(&fx, range);
     fx.return_ranges(a, &[range]);
@@ -219,8 +230,9 @@ fn a_truncated_pool_drops_its_random_ranges_and_grants_in_order() {
     );
 }
 
+// Covers R7.
 #[test]
-fn r7_a_range_that_forgets_leases_is_replaced_by_a_random_one() {
+fn a_range_that_forgets_leases_is_replaced_by_a_random_one() {
     let mut network = slash(64);
     network.pools[0].free_leases_kept = Some(0);
     let mut fx = with(&network);

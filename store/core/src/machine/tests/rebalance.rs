@@ -68,8 +68,9 @@ fn settle(fx: &mut Fixture, sessions: &[Epoch]) -> usize {
     panic!("rebalancing did not converge: {:?}", partners(fx))
 }
 
+// Covers FO-101.
 #[test]
-fn fo_101_unassigned_pools_are_sharded_across_partner_pairs() {
+fn unassigned_pools_are_sharded_across_partner_pairs() {
     let mut fx = Fixture::new();
     fx.configure(&auto_network(&["a", "b", "c"]));
     let network = fx.machine.network().unwrap();
@@ -97,8 +98,9 @@ fn fo_101_unassigned_pools_are_sharded_across_partner_pairs() {
     assert_eq!(duids.len(), 4, "each is its own server");
 }
 
+// Covers FO-102.
 #[test]
-fn fo_102_pools_of_explicit_relationships_are_not_sharded() {
+fn pools_of_explicit_relationships_are_not_sharded() {
     let mut fx = Fixture::new();
     let mut mixed = auto_network(&["a", "b"]);
     let mut own = mixed.pools[0].clone();
@@ -153,10 +155,13 @@ fn written_network_round_trips_without_rebalancing() {
     let written = fx.machine.active_network().unwrap().to_written();
     assert_eq!(written.auto.as_ref().unwrap().frontends, ["a", "b", "c"]);
     assert_eq!(written.pools.len(), 1);
-    let (before, ids) = (partners(&fx), fx.machine.network().unwrap().pools.clone());
+
+    let before = partners(&fx);
+    let ids = fx.machine.network().unwrap().pools.clone();
     fx.configure(&written);
     assert_eq!(partners(&fx), before);
     assert_eq!(fx.machine.network().unwrap().pools, ids);
+
     let again = fx.machine.active_network().unwrap().to_written();
     assert_eq!(
         v1::Network {
@@ -167,8 +172,9 @@ fn written_network_round_trips_without_rebalancing() {
     );
 }
 
+// Covers FO-606.
 #[test]
-fn fo_606_a_frontend_is_added_and_drained_without_moving_a_pool_or_a_lease() {
+fn a_frontend_is_added_and_drained_without_moving_a_pool_or_a_lease() {
     let mut fx = Fixture::new();
     fx.configure(&auto_network(&["a", "b"]));
     let sessions: Vec<Epoch> = ["a", "b", "c"].iter().map(|name| fx.open(name)).collect();
@@ -282,8 +288,9 @@ fn last_ready_partner_is_not_removed() {
 }
 
 /// m-to-1: `s` is the secondary of two relationships.
+// Covers FO-103.
 #[test]
-fn fo_103_a_shared_standby_has_ranges_of_its_own_in_each_relationship() {
+fn a_shared_standby_has_ranges_of_its_own_in_each_relationship() {
     let mut fx = Fixture::new();
     let mut two = network();
     let mut second = two.pools[0].clone();
@@ -300,6 +307,7 @@ fn fo_103_a_shared_standby_has_ranges_of_its_own_in_each_relationship() {
         ..Default::default()
     });
     fx.configure(&two);
+
     let ids: Vec<PoolId> = fx
         .machine
         .network()
@@ -308,13 +316,17 @@ fn fo_103_a_shared_standby_has_ranges_of_its_own_in_each_relationship() {
         .iter()
         .map(|p| p.id)
         .collect();
-    let (a, b, s) = (fx.open("a"), fx.open("b"), fx.open("s"));
+    let a = fx.open("a");
+    let b = fx.open("b");
+    let s = fx.open("s");
     let owns = |fx: &Fixture, epoch: Epoch, pool: PoolId| {
         let mut ranges = fx.machine.ranges();
         ranges.any(|r| r.range.pool == pool && r.owner.as_ref().is_some_and(|o| o.0 == epoch))
     };
+
     fx.request(a, ids[0], 4);
     fx.request(b, ids[1], 1);
+
     // One relationship's pool is exhausted, so its primary is asked to return ranges. The other grants one.
     let events = fx.request(s, ids[0], 1);
     assert!(
@@ -323,6 +335,7 @@ fn fo_103_a_shared_standby_has_ranges_of_its_own_in_each_relationship() {
     );
     fx.request(s, ids[1], 1);
     assert!(!owns(&fx, s, ids[0]) && owns(&fx, s, ids[1]) && owns(&fx, b, ids[1]));
+
     // FO-203: a primary gets nothing of the other relationship's pool.
     assert_eq!(fx.request(b, ids[0], 1), []);
     fx.advance(1);

@@ -44,8 +44,9 @@ fn replay(fx: &mut Fixture) -> u64 {
         .replay
 }
 
+// Covers SV-402.
 #[test]
-fn sv_402_first_secret_is_kept_and_broadcast_once() {
+fn first_secret_is_kept_and_broadcast_once() {
     let mut fx = Fixture::new();
     assert!(fx.machine.reconfigure_secret().is_none());
     let applied = fx.apply(vec![
@@ -72,8 +73,9 @@ fn sv_402_first_secret_is_kept_and_broadcast_once() {
     assert_eq!(fx.machine.reconfigure_secret(), Some(&secret(1)));
 }
 
+// Covers SV-401.
 #[test]
-fn sv_401_requests_go_to_sessions_that_may_know_the_clients() {
+fn requests_go_to_sessions_that_may_know_the_clients() {
     let mut fx = with_secret();
     let (pool, relationship) = {
         let network = fx.machine.network().unwrap();
@@ -123,8 +125,9 @@ fn sv_401_requests_go_to_sessions_that_may_know_the_clients() {
     );
 }
 
+// Covers SV-401.
 #[test]
-fn sv_401_request_is_refused_without_a_secret() {
+fn request_is_refused_without_a_secret() {
     let applied = Fixture::new().apply(vec![reconfigure(ReconfigureScope::Everyone)]);
     assert_eq!(
         applied.outcomes,
@@ -133,8 +136,9 @@ fn sv_401_request_is_refused_without_a_secret() {
     assert!(applied.events.is_empty());
 }
 
+// Covers SV-405, TRAP-11.
 #[test]
-fn sv_405_trap_11_replay_values_rise_over_restarts_and_within_one_entry() {
+fn replay_values_rise_over_restarts_and_within_one_entry() {
     let mut fx = with_secret();
     let applied = fx.apply(vec![
         reconfigure(ReconfigureScope::Everyone),
@@ -154,8 +158,9 @@ fn sv_405_trap_11_replay_values_rise_over_restarts_and_within_one_entry() {
     );
 }
 
+// Covers SV-405.
 #[test]
-fn sv_405_restored_cluster_keeps_secret_and_uses_higher_replay_values() {
+fn restored_cluster_keeps_secret_and_uses_higher_replay_values() {
     let mut old = with_secret();
     let exported: Vec<_> = old.machine.rows().collect();
     // The old cluster kept running after the export.
@@ -187,8 +192,9 @@ fn sv_405_restored_cluster_keeps_secret_and_uses_higher_replay_values() {
     assert!(replay(&mut new) > last);
 }
 
+// Covers SEC-07.
 #[test]
-fn sec_07_the_secret_is_in_no_debug_output() {
+fn the_secret_is_in_no_debug_output() {
     let mut fx = Fixture::new();
     let command = Command::InitSecret(secret(0xa5));
     let mut debug = format!("{command:?}");

@@ -19,7 +19,8 @@ fn setup() -> (Fixture, Epoch, Epoch) {
     let mut network = network();
     network.links[0].register_addresses = true;
     fx.configure(&network);
-    let (a, b) = (fx.open("a"), fx.open("b"));
+    let a = fx.open("a");
+    let b = fx.open("b");
     (fx, a, b)
 }
 
@@ -61,8 +62,9 @@ fn is_registered(fx: &Fixture, last: u16) -> bool {
     fx.machine.registration(address(last).bits()).is_some()
 }
 
+// Covers SV-381.
 #[test]
-fn sv_381_registration_is_recorded_broadcast_and_expires() {
+fn registration_is_recorded_broadcast_and_expires() {
     let (mut fx, a, _) = setup();
     let relationship = fx.machine.network().unwrap().relationships[0].id;
     let applied = report(&mut fx, a, 0x99, 1, 100);
@@ -86,8 +88,9 @@ fn sv_381_registration_is_recorded_broadcast_and_expires() {
     assert_eq!(events.iter().filter(|e| over(e)).count(), 1, "{events:?}");
 }
 
+// Covers SV-381.
 #[test]
-fn sv_381_a_refresh_extends_and_only_its_client_ends_a_registration() {
+fn a_refresh_extends_and_only_its_client_ends_a_registration() {
     let (mut fx, a, b) = setup();
     report(&mut fx, a, 0x99, 1, 100);
     let since = fx.now();
@@ -117,8 +120,9 @@ fn sv_381_a_refresh_extends_and_only_its_client_ends_a_registration() {
     assert!(!is_registered(&fx, 0x99));
 }
 
+// Covers SV-381.
 #[test]
-fn sv_381_registration_lasts_for_its_reported_lifetime() {
+fn registration_lasts_for_its_reported_lifetime() {
     let (mut fx, a, _) = setup();
     let mut infinite = update(&fx, 0x99, 1, 1);
     infinite.valid_until = ClusterTime::NEVER;
@@ -150,8 +154,9 @@ fn sv_381_registration_lasts_for_its_reported_lifetime() {
     assert_eq!(until, fx.now() + LEGACY_LIFETIME_MAX);
 }
 
+// Covers SV-381.
 #[test]
-fn sv_381_a_client_may_register_addresses_in_the_prefix_that_it_was_delegated() {
+fn a_client_may_register_addresses_in_the_prefix_that_it_was_delegated() {
     let mut fx = Fixture::new();
     let mut network = network();
     network.links[0].register_addresses = true;
@@ -164,6 +169,7 @@ fn sv_381_a_client_may_register_addresses_in_the_prefix_that_it_was_delegated() 
     network.pools.push(prefixes);
     network.relationships[0].pools.push("prefixes".into());
     fx.configure(&network);
+
     let a = fx.open("a");
     let pool = fx
         .machine
@@ -176,6 +182,7 @@ fn sv_381_a_client_may_register_addresses_in_the_prefix_that_it_was_delegated() 
         .id;
     fx.request(a, pool, 4);
     let prefix: Prefix = "2001:db8:8000:100::/56".parse().unwrap();
+
     let promise = |fx: &mut Fixture, client| {
         let mut update = fx.update(UpdateKind::Promise, prefix, client);
         update.pool = pool;
@@ -191,15 +198,19 @@ fn sv_381_a_client_may_register_addresses_in_the_prefix_that_it_was_delegated() 
             .registration(address)
             .map(|r| r.duid.as_bytes()[4])
     };
+
     assert_eq!(register(&mut fx, 1), None, "neither delegated nor on-link");
     promise(&mut fx, 1).unwrap();
     assert_eq!(register(&mut fx, 2), None);
     assert_eq!(register(&mut fx, 1), Some(1));
     promise(&mut fx, 1).unwrap();
     assert_eq!(register(&mut fx, 2), Some(1), "a renewal changes nothing");
+
     // Once the prefix is free, its former client's registration in it ends.
     let mut release = fx.update(UpdateKind::Release, prefix, 1);
-    (release.pool, release.binding.kind, release.base_version) = (pool, IaKind::Pd, fx.index());
+    release.pool = pool;
+    release.binding.kind = IaKind::Pd;
+    release.base_version = fx.index();
     fx.report(a, release).unwrap();
     assert_eq!(register(&mut fx, 2), Some(1), "not free yet");
     fx.acknowledge(a);
@@ -210,8 +221,9 @@ fn sv_381_a_client_may_register_addresses_in_the_prefix_that_it_was_delegated() 
     );
 }
 
+// Covers SV-381.
 #[test]
-fn sv_381_a_leased_address_is_not_registered_until_it_is_free() {
+fn a_leased_address_is_not_registered_until_it_is_free() {
     let (mut fx, a, b) = setup();
     fx.grant(a, 1);
     fx.promise(a, address(0x10), 1).unwrap();
@@ -238,8 +250,9 @@ fn sv_381_a_leased_address_is_not_registered_until_it_is_free() {
     assert_eq!(fx.machine.counters().registrations_refused, 4);
 }
 
+// Covers SV-381.
 #[test]
-fn sv_381_concurrent_lease_ends_registration() {
+fn concurrent_lease_ends_registration() {
     let (mut fx, a, b) = setup();
     fx.grant(a, 1);
     report(&mut fx, b, 0x10, 2, 100);
@@ -257,8 +270,9 @@ fn sv_381_concurrent_lease_ends_registration() {
     assert!(!is_registered(&fx, 0x11));
 }
 
+// Covers SV-381.
 #[test]
-fn sv_381_registration_requires_an_enabled_link() {
+fn registration_requires_an_enabled_link() {
     let (mut fx, a, _) = setup();
     let mut elsewhere = update(&fx, 0x99, 1, 100);
     elsewhere.address = "2001:db8:2::1"
@@ -287,9 +301,11 @@ fn sv_381_registration_requires_an_enabled_link() {
     );
 }
 
+// Covers SV-381.
 #[test]
-fn sv_381_addresses_are_registered_on_a_link_without_pools() {
-    let (mut fx, mut network) = (Fixture::new(), network());
+fn addresses_are_registered_on_a_link_without_pools() {
+    let mut fx = Fixture::new();
+    let mut network = network();
     network.links[0].register_addresses = true;
     network.pools.clear();
     network
@@ -297,6 +313,7 @@ fn sv_381_addresses_are_registered_on_a_link_without_pools() {
         .iter_mut()
         .for_each(|r| r.pools.clear());
     fx.configure(&network);
+
     let a = fx.open("a");
     let applied = report(&mut fx, a, 0x99, 1, 100);
     assert!(is_registered(&fx, 0x99));
@@ -306,8 +323,9 @@ fn sv_381_addresses_are_registered_on_a_link_without_pools() {
     ));
 }
 
+// Covers SV-381.
 #[test]
-fn sv_381_resent_batch_does_not_register_again() {
+fn resent_batch_does_not_register_again() {
     let (mut fx, a, _) = setup();
     let mut batch = fx.batch(a);
     batch.registrations.push(update(&fx, 0x99, 1, 100));
@@ -322,8 +340,9 @@ fn sv_381_resent_batch_does_not_register_again() {
     assert!(!is_registered(&fx, 0x99));
 }
 
+// Covers SV-381.
 #[test]
-fn sv_381_registrations_survive_restart_and_restore() {
+fn registrations_survive_restart_and_restore() {
     let (mut fx, a, _) = setup();
     report(&mut fx, a, 0x99, 1, 100);
     report(&mut fx, a, 0x98, 1, 50);
@@ -359,8 +378,9 @@ fn sv_381_registrations_survive_restart_and_restore() {
     assert!(!is_registered(&new, 0x99));
 }
 
+// Covers SV-381.
 #[test]
-fn sv_381_row_from_newer_release_is_refused() {
+fn row_from_newer_release_is_refused() {
     let (mut fx, a, _) = setup();
     report(&mut fx, a, 0x99, 1, 100);
     let mut rows: Vec<_> = fx.machine.rows().collect();
@@ -377,8 +397,9 @@ fn sv_381_row_from_newer_release_is_refused() {
     );
 }
 
+// Covers SEC-01.
 #[test]
-fn sec_01_repeated_refreshes_do_not_leak_timers() {
+fn repeated_refreshes_do_not_leak_timers() {
     let (mut fx, a, _) = setup();
     let before = fx.machine.timer_count();
     for n in 0..50 {
@@ -398,8 +419,9 @@ fn sec_01_repeated_refreshes_do_not_leak_timers() {
     assert_eq!(fx.machine.timer_count(), before);
 }
 
+// Covers SV-381.
 #[test]
-fn sv_381_history_records_registrations_and_their_ends() {
+fn history_records_registrations_and_their_ends() {
     use v1::ChangeKind::{Ended, Expired, Registered, Released, Renewed};
     let (mut fx, a, _) = setup();
     for (client, secs) in [(1, 100), (1, 101), (1, 1000), (2, 100), (2, 0), (3, 100)] {

@@ -18,24 +18,29 @@ fn remove(fx: &mut Fixture, name: &str) -> Outcome {
     .remove(0)
 }
 
+// Covers R4.
 #[test]
-fn r4_removed_frontend_is_deleted_despite_ongoing_renewals() {
+fn removed_frontend_is_deleted_despite_ongoing_renewals() {
     let mut fx = Fixture::new();
-    let (a, b) = (fx.open("a"), fx.open("b"));
+    let a = fx.open("a");
+    let b = fx.open("b");
     fx.grant(a, 1);
     fx.grant(b, 1);
     fx.promise(a, address(0x10), 1).unwrap();
     fx.promise(b, address(0x14), 2).unwrap();
+
     assert_eq!(
         remove(&mut fx, "b"),
         Outcome::DeclareRefused(DeclareRefusal::Configured)
     );
     assert!(!fx.machine.session(b).unwrap().removed);
+
     let mut alone = network();
     alone.relationships[0].secondary.clear();
     fx.configure(&alone);
     assert_eq!(remove(&mut fx, "b"), Outcome::Declared(vec![b]));
     assert!(fx.machine.session(b).unwrap().removed);
+
     for _ in 0..3 * VALID_SECS / 30 {
         fx.advance(30);
         fx.promise(a, address(0x10), 1).unwrap();
@@ -51,6 +56,7 @@ fn r4_removed_frontend_is_deleted_despite_ongoing_renewals() {
             .ranges()
             .all(|range| range.owner.is_none_or(|owner| owner.0 == a))
     );
+
     // It can be configured again as a new frontend.
     fx.configure(&network());
     let again = fx.open("b");
@@ -64,7 +70,9 @@ fn blocked_forever() -> (Fixture, Epoch) {
     infinite.pools[0].valid_lifetime_secs = u32::MAX;
     infinite.pools[0].preferred_lifetime_secs = u32::MAX;
     fx.configure(&infinite);
-    let (a, b) = (fx.open("a"), fx.open("b"));
+
+    let a = fx.open("a");
+    let b = fx.open("b");
     fx.grant(a, 1);
     let promised = fx.update(UpdateKind::Promise, address(0x10), 1);
     fx.report(
@@ -75,7 +83,9 @@ fn blocked_forever() -> (Fixture, Epoch) {
         },
     )
     .unwrap();
-    let (valid_until, valid) = (ClusterTime::NEVER, Lifetime::INFINITE);
+
+    let valid_until = ClusterTime::NEVER;
+    let valid = Lifetime::INFINITE;
     fx.report(
         a,
         LeaseUpdate {
@@ -86,6 +96,7 @@ fn blocked_forever() -> (Fixture, Epoch) {
         },
     )
     .unwrap();
+
     fx.open("a");
     let released = fx.update(UpdateKind::Release, address(0x10), 1);
     fx.report(
@@ -96,6 +107,7 @@ fn blocked_forever() -> (Fixture, Epoch) {
         },
     )
     .unwrap();
+
     fx.advance_with(b, 100_000);
     assert_eq!(
         fx.state(address(0x10)),
@@ -105,8 +117,9 @@ fn blocked_forever() -> (Fixture, Epoch) {
     (fx, b)
 }
 
+// Covers R2.
 #[test]
-fn r2_operator_frees_lease_blocked_forever_by_terminated_session() {
+fn operator_frees_lease_blocked_forever_by_terminated_session() {
     let (mut fx, b) = blocked_forever();
     let freed = |fx: &mut Fixture| {
         fx.apply(vec![Command::FreeLease(address(0x10))])
@@ -133,6 +146,7 @@ fn network_change_can_be_previewed() {
     for (client, last) in [(1, 0x10), (2, 0x14), (3, 0x1f)] {
         fx.promise(a, address(last), client).unwrap();
     }
+
     let bits_of = |last: u16| address(last).bits().to_be_bytes().to_vec();
     let preview = |fx: &Fixture, mut network: leasehold_proto::v1::Network| {
         leasehold_model::network::fill_defaults(&mut network);
@@ -151,16 +165,21 @@ fn network_change_can_be_previewed() {
         }]
     };
     assert_eq!(preview(&fx, network()), []);
+
     let mut smaller = network();
-    (smaller.pools[0].first, smaller.pools[0].last) = (bits_of(0x11), bits_of(0x1e));
+    smaller.pools[0].first = bits_of(0x11);
+    smaller.pools[0].last = bits_of(0x1e);
     assert_eq!(preview(&fx, smaller), pool(2, 0));
+
     let mut removed = network();
     removed.pools.clear();
     removed.relationships[0].pools.clear();
     assert_eq!(preview(&fx, removed), pool(3, 0));
+
     let mut renamed = network();
     renamed.relationships[0].name = "other".into();
     assert_eq!(preview(&fx, renamed), pool(0, 3));
+
     let mut narrower = network();
     narrower.classes.push(leasehold_proto::v1::Class {
         name: "staff".into(),
@@ -174,6 +193,7 @@ fn network_change_can_be_previewed() {
             ..unchanged.clone()
         }]
     );
+
     let mut reserving = network();
     for (name, last) in [("its own", 0x10), ("another's", 0x14), ("nobody's", 0x15)] {
         let duid = fx.lease(address(0x10)).binding.duid.as_bytes().to_vec();
@@ -192,6 +212,7 @@ fn network_change_can_be_previewed() {
             ..unchanged.clone()
         }]
     );
+
     let mut divided = network();
     divided.pools[0].last = bits_of(0x17);
     let second = leasehold_proto::v1::Pool {
@@ -205,8 +226,9 @@ fn network_change_can_be_previewed() {
     assert_eq!(preview(&fx, divided), []);
 }
 
+// Covers R6.
 #[test]
-fn r6_proven_terminated_session_is_deleted_despite_renewals() {
+fn proven_terminated_session_is_deleted_despite_renewals() {
     let mut fx = Fixture::new();
     let host = HostProof {
         boot_id: [1; 16],
@@ -257,8 +279,9 @@ fn renew_for(fx: &mut Fixture, secs: u64, live: Epoch, also: Option<Epoch>) {
     }
 }
 
+// Covers R6.
 #[test]
-fn r6_crashed_session_without_proof_is_deleted_despite_renewals() {
+fn crashed_session_without_proof_is_deleted_despite_renewals() {
     for keeps_sending in [false, true] {
         let mut fx = Fixture::new();
         let old = fx.open("a");

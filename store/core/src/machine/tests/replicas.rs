@@ -229,8 +229,9 @@ proptest! {
 
     /// Invariants hold after every entry; the changed rows keep a copy of the state up to date; and a machine restored
     /// at any point stays equal to the one that was never restarted.
+    // Covers FO-214.
     #[test]
-    fn fo_214_restored_replicas_stay_equal(steps in prop::collection::vec(step(), 1..120), restart_at in 0..120usize) {
+    fn restored_replicas_stay_equal(steps in prop::collection::vec(step(), 1..120), restart_at in 0..120usize) {
         let mut machine = Machine::default();
         let mut restored: Option<Machine> = None;
         let mut copy = std::collections::BTreeMap::new();

@@ -17,16 +17,20 @@ fn a_pool_grows_at_its_end_and_keeps_leases_and_grants() {
     // 14 addresses, so the last range has two.
     fx.configure(&ending_at(0x1d));
     let pool = fx.pool();
-    let (a, b) = (fx.open("a"), fx.open("b"));
+
+    let a = fx.open("a");
+    let b = fx.open("b");
     assert_eq!(grant_indexes(&mut fx, a, 4), [0, 1, 2, 3]);
     fx.promise(a, address(0x1d), 1).unwrap();
     assert_eq!(
         fx.promise(a, address(0x1e), 2).unwrap_err(),
         UpdateRefusal::UnknownPool
     );
+
     fx.configure(&ending_at(0x27));
     assert_eq!(fx.pool(), pool, "the same generation");
     assert_eq!(fx.state(address(0x1d)), LeaseState::Active);
+
     // The owner of the clipped range gets the rest of it; the other ranges are fresh.
     fx.promise(a, address(0x1e), 2).unwrap();
     assert_eq!(
@@ -56,14 +60,18 @@ fn clipped_range_does_not_grow_into_another_pool() {
         both.relationships.push(relationship);
         both
     };
+
     fx.configure(&with_other(0x1d));
-    let (pool, other) = (fx.pool(), fx.machine.network().unwrap().pools[1].id);
-    let (a, b) = (fx.open("a"), fx.open("b"));
+    let pool = fx.pool();
+    let other = fx.machine.network().unwrap().pools[1].id;
+    let a = fx.open("a");
+    let b = fx.open("b");
     assert_eq!(grant_indexes(&mut fx, a, 4), [0, 1, 2, 3]);
     assert_eq!(fx.request(b, other, 1).len(), 1);
     let mut update = fx.update(UpdateKind::Promise, address(0x1e), 7);
     update.pool = other;
     fx.report(b, update).unwrap();
+
     // This pool takes over the other's addresses and leases. That makes it a new generation, which waits until the
     // old ranges have no owner.
     fx.configure(&ending_at(0x1f));
@@ -89,14 +97,18 @@ fn truncated_range_does_not_grow_into_another_pool() {
     both.pools.push(other);
     both.relationships[0].pools.push("other".into());
     fx.configure(&both);
-    let (pool, other) = (fx.pool(), fx.machine.network().unwrap().pools[1].id);
-    let (a, b) = (fx.open("a"), fx.open("b"));
+
+    let pool = fx.pool();
+    let other = fx.machine.network().unwrap().pools[1].id;
+    let a = fx.open("a");
+    let b = fx.open("b");
     assert_eq!(
         grant_indexes(&mut fx, a, 4),
         [0, 1, 2],
         "the last has one address"
     );
     assert_eq!(fx.request(b, other, 1).len(), 1);
+
     fx.configure(&ending_at(0x14));
     assert_eq!(fx.pool(), pool);
     // The last range would gain a second address, which the other pool holds.
@@ -108,18 +120,22 @@ fn truncated_range_does_not_grow_into_another_pool() {
 fn leases_past_the_end_of_a_shrunken_pool_run_out() {
     let mut fx = Fixture::new();
     let pool = fx.pool();
-    let (a, b) = (fx.open("a"), fx.open("b"));
+    let a = fx.open("a");
+    let b = fx.open("b");
     assert_eq!(grant_indexes(&mut fx, a, 4), [0, 1, 2, 3]);
     fx.promise(a, address(0x10), 1).unwrap();
     fx.promise(a, address(0x1c), 2).unwrap();
+
     fx.configure(&ending_at(0x15));
     assert_eq!(fx.pool(), pool);
     let extent = |fx: &Fixture| fx.machine.pool(pool).unwrap().geometry.last_slot();
     assert_eq!(extent(&fx), 15, "the extent stays while something is there");
+
     // A promise made before the frontend saw the change is accepted, as is an extension by the partner.
     fx.promise(a, address(0x1d), 3).unwrap();
     fx.promise(b, address(0x1c), 2).unwrap();
     assert!(fx.machine.pool_views().any(|p| p.shrinking && p.slots == 6));
+
     fx.acknowledge(a);
     // Ranges entirely past the end are reclaimed. The owner keeps the one that straddles it.
     let owned: Vec<u64> = fx
@@ -134,6 +150,7 @@ fn leases_past_the_end_of_a_shrunken_pool_run_out() {
         [0u64; 0],
         "nothing past the end is granted"
     );
+
     fx.acknowledge(b);
     fx.advance(100);
     assert_eq!(fx.state(address(0x1c)), LeaseState::Expired);
@@ -143,6 +160,7 @@ fn leases_past_the_end_of_a_shrunken_pool_run_out() {
     assert!(fx.machine.lease(address(0x1c)).is_none() && fx.machine.lease(address(0x1d)).is_none());
     assert_eq!(fx.state(address(0x10)), LeaseState::Free);
     assert_eq!(extent(&fx), 5, "nothing is left: the extent follows");
+
     // After regrowing, ranges past the old end are granted like fresh ones, but allow no adoption.
     fx.configure(&ending_at(0x1f));
     assert_eq!(fx.pool(), pool);
@@ -154,9 +172,11 @@ fn leases_past_the_end_of_a_shrunken_pool_run_out() {
 #[test]
 fn rest_of_split_range_waits_for_owners_acknowledgement() {
     let mut fx = Fixture::new();
-    let (a, b) = (fx.open("a"), fx.open("b"));
+    let a = fx.open("a");
+    let b = fx.open("b");
     let pool = fx.pool();
     assert_eq!(grant_indexes(&mut fx, a, 2), [0, 1]);
+
     let mut moved = ending_at(0x15);
     let mut other = moved.pools[0].clone();
     other.name = "other".into();
@@ -166,10 +186,12 @@ fn rest_of_split_range_waits_for_owners_acknowledgement() {
     moved.pools.push(other);
     moved.relationships[0].pools.push("other".into());
     fx.configure(&moved);
+
     let other = fx.machine.network().unwrap().pools[1].id;
     let granted = |fx: &mut Fixture| fx.request(b, other, 8).len();
     fx.acknowledge(b);
     assert_eq!(granted(&mut fx), 1, "exhausted: both may still be promised");
+
     fx.promise(a, address(0x16), 1).unwrap();
     fx.acknowledge(a);
     assert_eq!(granted(&mut fx), 2, "both");
@@ -184,7 +206,8 @@ fn rest_of_split_range_waits_for_owners_acknowledgement() {
 #[test]
 fn immediate_regrowth_keeps_ranges_and_leases() {
     let mut fx = Fixture::new();
-    let (a, b) = (fx.open("a"), fx.open("b"));
+    let a = fx.open("a");
+    let b = fx.open("b");
     assert_eq!(grant_indexes(&mut fx, a, 4), [0, 1, 2, 3]);
     fx.promise(a, address(0x1c), 2).unwrap();
     fx.configure(&ending_at(0x15));
@@ -198,14 +221,18 @@ fn immediate_regrowth_keeps_ranges_and_leases() {
     assert!(fx.machine.pool_views().all(|p| !p.shrinking));
 }
 
+// Covers R2, R4.
 #[test]
-fn a_pool_moved_to_another_relationship_hands_over_by_r2_and_r4() {
+fn a_pool_moved_to_another_relationship_waits_for_its_old_partners() {
     let mut fx = Fixture::new();
-    let (a, b, c) = (fx.open("a"), fx.open("b"), fx.open("c"));
+    let a = fx.open("a");
+    let b = fx.open("b");
+    let c = fx.open("c");
     let old = fx.pool();
     fx.acknowledge(b);
     fx.grant(a, 1);
     fx.promise(a, address(0x10), 1).unwrap();
+
     let mut moved = network();
     moved.relationships[0].name = "cd".into();
     moved.relationships[0].primary = "c".into();
@@ -220,6 +247,7 @@ fn a_pool_moved_to_another_relationship_hands_over_by_r2_and_r4() {
         [1, 2, 3],
         "the first range is the old partner's"
     );
+
     // An in-flight promise is accepted. The old partners must also acknowledge the end of the lease.
     let mut late = fx.update(UpdateKind::Promise, address(0x11), 2);
     late.pool = old;
@@ -227,6 +255,7 @@ fn a_pool_moved_to_another_relationship_hands_over_by_r2_and_r4() {
     fx.acknowledge(a);
     assert!(fx.machine.pool(old).is_none());
     assert_eq!(grant_indexes(&mut fx, c, 8), [0]);
+
     fx.advance(100);
     fx.acknowledge(c);
     assert_eq!(fx.state(address(0x10)), LeaseState::Expired);
@@ -237,14 +266,17 @@ fn a_pool_moved_to_another_relationship_hands_over_by_r2_and_r4() {
 #[test]
 fn lease_ended_by_new_partner_waits_for_former_partners() {
     let mut fx = Fixture::new();
-    let (a, b) = (fx.open("a"), fx.open("b"));
+    let a = fx.open("a");
+    let b = fx.open("b");
     fx.acknowledge(b);
     fx.grant(a, 1);
     fx.promise(a, address(0x10), 1).unwrap();
+
     let mut renamed = network();
     renamed.relationships[0].name = "ac".into();
     renamed.relationships[0].secondary = "c".into();
     fx.configure(&renamed);
+
     let c = fx.open("c");
     let mut release = fx.update(UpdateKind::Release, address(0x10), 1);
     release.base_version = fx.lease(address(0x10)).version;
@@ -256,6 +288,7 @@ fn lease_ended_by_new_partner_waits_for_former_partners() {
         LeaseState::Released,
         "`b` has not acknowledged it"
     );
+
     fx.acknowledge(b);
     assert_eq!(fx.state(address(0x10)), LeaseState::Free);
 }
@@ -277,6 +310,7 @@ fn changing_prefix_length_drops_free_records_before_granting() {
         pool.range_bits = Some(0);
         network
     };
+
     let mut fx = Fixture::new();
     let promise = |fx: &mut Fixture, epoch: Epoch, prefix: &str, client: u8| {
         let mut update = fx.update(
@@ -287,15 +321,20 @@ fn changing_prefix_length_drops_free_records_before_granting() {
         update.binding.kind = leasehold_proto::types::IaKind::Pd;
         fx.report(epoch, update)
     };
-    let (a, b) = (fx.open("a"), fx.open("b"));
-    let (long, short) = ("2001:db8:100:100::/56", "2001:db8:100:110::/60");
+
+    let a = fx.open("a");
+    let b = fx.open("b");
+    let long = "2001:db8:100:100::/56";
+    let short = "2001:db8:100:110::/60";
     fx.configure(&delegating(56));
     assert_eq!(fx.grant(a, 2).len(), 2);
     promise(&mut fx, a, long, 1).unwrap();
+
     fx.advance(100);
     fx.acknowledge(a);
     fx.acknowledge(b);
     assert_eq!(fx.state(long.parse().unwrap()), LeaseState::Free);
+
     let old = fx.pool();
     fx.configure(&delegating(60));
     fx.acknowledge(a);
@@ -308,15 +347,19 @@ fn changing_prefix_length_drops_free_records_before_granting() {
 #[test]
 fn removed_partner_loses_its_ranges_on_acknowledgement() {
     let mut fx = Fixture::new();
-    let (a, b, c) = (fx.open("a"), fx.open("b"), fx.open("c"));
+    let a = fx.open("a");
+    let b = fx.open("b");
+    let c = fx.open("c");
     let pool = fx.pool();
     assert_eq!(grant_indexes(&mut fx, b, 3), [0, 1, 2]);
     fx.promise(b, address(0x10), 1).unwrap();
+
     let mut other = network();
     other.relationships[0].secondary = "c".into();
     fx.configure(&other);
     assert_eq!(fx.pool(), pool, "the pool stays with its logical server");
     assert_eq!(grant_indexes(&mut fx, c, 8), [3]);
+
     // Promises made before it saw its removal are accepted.
     fx.promise(b, address(0x14), 2).unwrap();
     fx.acknowledge(b);
@@ -325,6 +368,7 @@ fn removed_partner_loses_its_ranges_on_acknowledgement() {
         fx.promise(b, address(0x18), 3).unwrap_err(),
         UpdateRefusal::NotGranted
     );
+
     // The lease stays with its client.
     fx.promise(a, address(0x10), 1).unwrap();
     assert_eq!(
@@ -333,8 +377,9 @@ fn removed_partner_loses_its_ranges_on_acknowledgement() {
     );
 }
 
+// Covers R7.
 #[test]
-fn r7_no_adoption_where_pool_grew_over_former_grants() {
+fn no_adoption_where_pool_grew_over_former_grants() {
     let mut fx = Fixture::new();
     let mut both = ending_at(0x15);
     let mut other = both.pools[0].clone();
@@ -344,14 +389,18 @@ fn r7_no_adoption_where_pool_grew_over_former_grants() {
     both.pools.push(other);
     both.relationships[0].pools.push("other".into());
     fx.configure(&both);
-    let (pool, other) = (fx.pool(), fx.machine.network().unwrap().pools[1].id);
-    let (a, b) = (fx.open("a"), fx.open("b"));
+
+    let pool = fx.pool();
+    let other = fx.machine.network().unwrap().pools[1].id;
+    let a = fx.open("a");
+    let b = fx.open("b");
     assert_eq!(
         grant_indexes(&mut fx, a, 2),
         [0, 1],
         "the last has two addresses"
     );
     assert_eq!(fx.request(b, other, 1).len(), 1);
+
     // Remove the other pool, which has no lease records.
     fx.configure(&ending_at(0x15));
     for epoch in [a, b] {
@@ -361,6 +410,7 @@ fn r7_no_adoption_where_pool_grew_over_former_grants() {
         fx.machine.pool_views().all(|p| p.name != "other"),
         "nothing is left of it"
     );
+
     let rows: Vec<_> = fx.machine.rows().collect();
     let restored = Machine::from_rows(&mut rows.clone().into_iter()).unwrap();
     assert_eq!(
@@ -369,9 +419,11 @@ fn r7_no_adoption_where_pool_grew_over_former_grants() {
         "it is remembered over a restart"
     );
     fx.machine = restored;
+
     fx.configure(&ending_at(0x1f));
     assert_eq!(fx.pool(), pool, "the same generation");
     assert_eq!(grant_indexes(&mut fx, a, 8), [2, 3]);
+
     for last in [0x16, 0x17, 0x18] {
         let claim = fx.update(UpdateKind::Adopt, address(last), 1);
         assert_eq!(
@@ -386,15 +438,18 @@ fn r7_no_adoption_where_pool_grew_over_former_grants() {
 
 /// The range is granted while clipped and then truncated away. When the pool regrows, the range must not gain
 /// addresses that another pool now holds.
+// Covers R1.
 #[test]
-fn r1_twice_clipped_range_does_not_grow_into_another_pool() {
+fn twice_clipped_range_does_not_grow_into_another_pool() {
     let mut fx = Fixture::new();
     let pool = fx.pool();
-    let (a, b) = (fx.open("a"), fx.open("b"));
+    let a = fx.open("a");
+    let b = fx.open("b");
     assert_eq!(grant_indexes(&mut fx, a, 2), [0, 1]);
     assert_eq!(grant_indexes(&mut fx, b, 2), [2, 3]);
     fx.promise(b, address(0x1c), 1).unwrap();
     fx.return_ranges(a, &[RangeId { pool, index: 1 }]);
+
     let with_other = |ends: u16| {
         let mut both = ending_at(ends);
         let mut other = both.pools[0].clone();
@@ -411,13 +466,16 @@ fn r1_twice_clipped_range_does_not_grow_into_another_pool() {
         both.relationships.push(relationship);
         both
     };
+
     fx.configure(&with_other(0x15));
     assert_eq!(fx.pool(), pool);
     let other = fx.machine.network().unwrap().pools[1].id;
     assert_eq!(fx.request(b, other, 1).len(), 1, "0x16 and 0x17");
     assert_eq!(grant_indexes(&mut fx, a, 1), [1], "0x14 and 0x15");
+
     fx.configure(&with_other(0x12));
     assert_eq!(fx.pool(), pool);
+
     // Neither session has seen these changes.
     fx.configure(&network());
     assert_ne!(fx.pool(), pool, "range 1 would overlap the other pool");

@@ -78,12 +78,15 @@ fn configuration(
             .to_be_bytes()
             .to_vec()
     };
+
     let mut network = network();
     let mut second = network.pools[0].clone();
-    let (from, to) = (if first == 0 { 2 } else { 0 }, 4 + last);
+    let from = if first == 0 { 2 } else { 0 };
+    let to = 4 + last;
     network.pools[0].first = at(from);
     network.pools[0].last = at(to);
     network.pools[0].range_bits = Some(range_bits);
+
     if other > 0 {
         // The second pool directly follows the first, so it gains the addresses that the first loses.
         second.name = "second".into();
@@ -290,6 +293,7 @@ impl Model {
         else {
             return Ok(());
         };
+
         let own = self
             .machine
             .lease(prefix)
@@ -300,13 +304,16 @@ impl Model {
         {
             return Ok(());
         }
+
         let claim = update(UpdateKind::Adopt, pool, prefix, client, self.machine.time());
-        let (adopted, until) = (self.machine.counters().adopted, claim.valid_until);
+        let adopted = self.machine.counters().adopted;
+        let until = claim.valid_until;
         self.send(epoch, |batch| batch.updates.push(claim))?;
         let after = self.machine.counters().adopted;
         if adopted == after {
             return Ok(());
         }
+
         prop_assert!(
             own.is_some(),
             "{} was adopted for {}, which was not its last client",

@@ -18,14 +18,17 @@ use std::time::Duration;
 /// A cluster with an active lease, and one that waits to become free. `b` is drained.
 fn old_cluster() -> Fixture {
     let mut fx = Fixture::new();
-    let (a, b) = (fx.open("a"), fx.open("b"));
+    let a = fx.open("a");
+    let b = fx.open("b");
     fx.grant(a, 1);
     fx.grant(b, 1);
+
     fx.promise(a, address(0x10), 1).unwrap();
     fx.promise(a, address(0x11), 2).unwrap();
     let mut release = fx.update(UpdateKind::Release, address(0x11), 2);
     release.base_version = fx.index();
     fx.report(a, release).unwrap();
+
     fx.apply(vec![Command::Drain {
         frontend: frontend("b"),
         on: true,
@@ -75,7 +78,8 @@ fn restore(old: &Fixture, without_waiting: bool) -> Fixture {
 /// Restores a cluster from an old one's rows, in its format and in chunks of three.
 pub(super) fn restore_with(old: &Fixture, options: RestoreOptions) -> Fixture {
     let mut fx = Fixture::empty(old.now());
-    (fx.format, fx.seed) = (old.format, old.seed.map(|seed| seed + 1));
+    fx.format = old.format;
+    fx.seed = old.seed.map(|seed| seed + 1);
     for (i, chunk) in rows(old).chunks(3).enumerate() {
         let applied = fx.apply(vec![Command::RestoreRows {
             first: i == 0,
@@ -94,10 +98,12 @@ pub(super) fn wait_secs() -> u64 {
     secs + 6 + secs / 1000 + 1
 }
 
+// Covers FO-907.
 #[test]
-fn fo_907_restore_keeps_leases_configuration_and_duids_but_not_sessions() {
+fn restore_keeps_leases_configuration_and_duids_but_not_sessions() {
     let old = old_cluster();
     let mut fx = restore(&old, false);
+
     let duid = |fx: &Fixture| {
         fx.machine.network().unwrap().relationships[0]
             .server_duid
@@ -113,7 +119,9 @@ fn fo_907_restore_keeps_leases_configuration_and_duids_but_not_sessions() {
         fx.machine.time() >= old.machine.time(),
         "cluster time never goes back"
     );
-    let (before, after) = (old.lease(address(0x10)), fx.lease(address(0x10)));
+
+    let before = old.lease(address(0x10));
+    let after = fx.lease(address(0x10));
     assert_eq!(
         (&after.binding, after.state, after.acked_until),
         (&before.binding, LeaseState::Active, before.acked_until)
@@ -121,6 +129,7 @@ fn fo_907_restore_keeps_leases_configuration_and_duids_but_not_sessions() {
     assert!(after.version <= fx.index(), "numbered by the new log");
     assert_eq!(fx.machine.sessions().count(), 0);
     assert!(fx.machine.is_draining(&frontend("b")));
+
     // Unknown sessions of the old cluster may have extended either lease, so both wait.
     fx.advance(wait_secs() - 5);
     assert_eq!(fx.state(address(0x10)), LeaseState::Active);
@@ -128,13 +137,15 @@ fn fo_907_restore_keeps_leases_configuration_and_duids_but_not_sessions() {
     fx.advance(10);
     assert_eq!(fx.state(address(0x11)), LeaseState::Free);
     assert_eq!(fx.state(address(0x10)), LeaseState::Free);
+
     invariants::check(&fx.machine).unwrap();
     let again = Machine::from_rows(&mut fx.machine.rows()).unwrap();
     assert!(again.rows().eq(fx.machine.rows()));
 }
 
+// Covers FO-907.
 #[test]
-fn fo_907_nothing_is_granted_until_the_old_promises_are_over_and_known_leases_are_renewed() {
+fn nothing_is_granted_until_the_old_promises_are_over_and_known_leases_are_renewed() {
     let mut fx = restore(&old_cluster(), false);
     let a = fx.open("a");
     assert!(
@@ -158,12 +169,14 @@ fn fo_907_nothing_is_granted_until_the_old_promises_are_over_and_known_leases_ar
 }
 
 /// The old cluster may have added or grown pools after the export.
+// Covers FO-907, R7.
 #[test]
-fn fo_907_r7_nothing_is_adopted_where_the_old_cluster_may_have_grown_after_the_export() {
+fn nothing_is_adopted_where_the_old_cluster_may_have_grown_after_the_export() {
     let mut old = Fixture::new();
     let mut shorter = network();
     shorter.pools[0].last = address(0x15).bits().to_be_bytes().to_vec();
     old.configure(&shorter);
+
     let mut fx = Fixture::empty(old.now());
     let (network_row, others): (Vec<_>, Vec<_>) =
         rows(&old).into_iter().partition(|(key, _)| key[0] < 4);
@@ -175,7 +188,9 @@ fn fo_907_r7_nothing_is_adopted_where_the_old_cluster_may_have_grown_after_the_e
     }
     fx.apply(vec![bootstrap(true)]);
     fx.configure(&network());
-    let (a, b) = (fx.open("a"), fx.open("b"));
+
+    let a = fx.open("a");
+    let b = fx.open("b");
     assert_eq!(fx.grant(a, 8).len(), 4);
     for last in [0x10, 0x14, 0x19, 0x1f] {
         let claim = fx.update(UpdateKind::Adopt, address(last), 5);
@@ -203,8 +218,9 @@ fn same_network(seed: u64) -> RestoreOptions {
 }
 
 /// Clients may have leases of the first cluster.
+// Covers FO-907.
 #[test]
-fn fo_907_format_4_two_clusters_from_one_export_grant_different_ranges_at_once() {
+fn format_4_two_clusters_from_one_export_grant_different_ranges_at_once() {
     let old = whole_link();
     let granted = [1 << 40, 77].map(|seed| {
         let mut fx = restore_with(&old, same_network(seed));
@@ -222,8 +238,9 @@ fn fo_907_format_4_two_clusters_from_one_export_grant_different_ranges_at_once()
 }
 
 /// The owners of the former pool's ranges are unknown after a restore.
+// Covers FO-907.
 #[test]
-fn fo_907_format_4_a_pool_waits_if_a_former_one_had_some_of_its_addresses() {
+fn format_4_a_pool_waits_if_a_former_one_had_some_of_its_addresses() {
     let mut old = whole_link();
     let a = old.open("a");
     old.grant(a, 1);
@@ -239,8 +256,9 @@ fn fo_907_format_4_a_pool_waits_if_a_former_one_had_some_of_its_addresses() {
     );
 }
 
+// Covers FO-907.
 #[test]
-fn fo_907_leases_created_after_restore_expire_normally() {
+fn leases_created_after_restore_expire_normally() {
     let mut fx = restore_with(&whole_link(), same_network(1));
     let a = fx.open("a");
     let range = fx.grant(a, 1)[0];
@@ -252,31 +270,39 @@ fn fo_907_leases_created_after_restore_expire_normally() {
     assert_eq!(fx.state(new), LeaseState::Free);
 }
 
+// Covers FO-907.
 #[test]
-fn fo_907_second_restore_inherits_the_wait() {
+fn second_restore_inherits_the_wait() {
     let mut fx = restore(&old_cluster(), false);
     let held_until = fx.machine.grants_held_until();
     let mut shorter = network();
     let pool = &mut shorter.pools[0];
-    (pool.autonomy_ms, pool.valid_lifetime_secs) = (1000, 60);
-    (pool.preferred_lifetime_secs, pool.mclt_secs) = (60, 10);
+    pool.autonomy_ms = 1000;
+    pool.valid_lifetime_secs = 60;
+    pool.preferred_lifetime_secs = 60;
+    pool.mclt_secs = 10;
     fx.configure(&shorter);
     assert!(restore(&fx, false).machine.grants_held_until() >= held_until);
 }
 
+// Covers FO-907.
 #[test]
-fn fo_907_format_4_slash_64_pool_grants_ahead_immediately() {
+fn format_4_slash_64_pool_grants_ahead_immediately() {
     let same_network = same_network(1 << 40);
     let mut old = whole_link();
     let a = old.open("a");
     let known = old.grant(a, 3);
     old.promise(a, address(0x10), 1).unwrap();
+
     let mut fx = restore_with(&old, same_network.clone());
     assert_eq!(fx.machine.pools_not_held().collect::<Vec<_>>(), ["pool"]);
+
     // The old cluster kept granting ranges after the export.
     let lost = old.grant(a, 200);
-    let (a, b) = (fx.open("a"), fx.open("b"));
-    let (ahead, more) = (fx.grant(a, 2), fx.grant(b, 2));
+    let a = fx.open("a");
+    let b = fx.open("b");
+    let ahead = fx.grant(a, 2);
+    let more = fx.grant(b, 2);
     assert_eq!((ahead.len(), more.len()), (2, 2));
     for range in ahead.iter().chain(&more) {
         assert!(
@@ -284,8 +310,10 @@ fn fo_907_format_4_slash_64_pool_grants_ahead_immediately() {
             "{range}"
         );
     }
+
     fx.return_ranges(a, &ahead);
     assert_eq!(fx.grant(b, 2), ahead, "returned ranges are granted first");
+
     let mut specific = fx.batch(b);
     specific.requests.push(RangeRequest {
         index: Some(5),
@@ -298,12 +326,14 @@ fn fo_907_format_4_slash_64_pool_grants_ahead_immediately() {
             .any(|e| matches!(e.event, StoreEvent::Range(_))),
         "of the old cluster: {events:?}"
     );
+
     // Granting ahead continues after a restart, and after a second restore.
     let mut restarted = fx.restarted();
     assert_eq!(restarted.grant(b, 1), fx.grant(b, 1));
     let mut again = restore_with(&fx, same_network);
     let c = again.open("a");
     assert!(again.grant(c, 1)[0].index > ahead[0].index + (1 << 26));
+
     // Once the old promises have run out, grants resume from the bottom.
     fx.advance_with(b, wait_secs() + 60);
     assert_eq!(fx.machine.pools_not_held().count(), 0);
@@ -311,8 +341,9 @@ fn fo_907_format_4_slash_64_pool_grants_ahead_immediately() {
     assert!(below.iter().any(|range| range.index < 1 << 20), "{below:?}");
 }
 
+// Covers FO-907.
 #[test]
-fn fo_907_format_4_granting_ahead_needs_large_pool_and_unchanged_network() {
+fn format_4_granting_ahead_needs_large_pool_and_unchanged_network() {
     for (mut old, options) in [
         (whole_link(), RestoreOptions::default()),
         (old_cluster(), same_network(1)),
@@ -324,16 +355,18 @@ fn fo_907_format_4_granting_ahead_needs_large_pool_and_unchanged_network() {
     }
 }
 
+// Covers FO-907.
 #[test]
-fn fo_907_an_operator_may_override_the_wait() {
+fn an_operator_may_override_the_wait() {
     let mut fx = restore(&old_cluster(), true);
     assert_eq!(fx.machine.grants_held_until(), ClusterTime::ZERO);
     let a = fx.open("a");
     assert!(!fx.grant(a, 1).is_empty());
 }
 
+// Covers FO-907.
 #[test]
-fn fo_907_unlimited_autonomy_waits_for_an_override() {
+fn unlimited_autonomy_waits_for_an_override() {
     let mut old = Fixture::new();
     let mut unlimited = network();
     unlimited.pools[0].autonomy_ms = u64::MAX;
@@ -409,8 +442,9 @@ fn interrupted_restore_can_be_retried_and_blocks_empty_bootstrap() {
     assert!(matches!(&applied.outcomes[..], [Outcome::RowRefused(why)] if why.contains("newer")));
 }
 
+// Covers FO-907.
 #[test]
-fn fo_907_the_wait_covers_what_was_acknowledged_under_a_longer_lifetime() {
+fn the_wait_covers_what_was_acknowledged_under_a_longer_lifetime() {
     let mut old = old_cluster();
     let acked_until = old.lease(address(0x10)).acked_until;
     let mut shorter = network();
@@ -423,8 +457,9 @@ fn fo_907_the_wait_covers_what_was_acknowledged_under_a_longer_lifetime() {
     assert!(fx.machine.grants_held_until() >= expiry);
 }
 
+// Covers FO-907.
 #[test]
-fn fo_907_the_wait_follows_the_t1_that_is_configured() {
+fn the_wait_follows_the_t1_that_is_configured() {
     let held_until = |t1_permille| {
         let mut old = Fixture::new();
         let mut network = network();
@@ -444,8 +479,9 @@ fn fo_907_the_wait_follows_the_t1_that_is_configured() {
     assert!((expected..=expected + margin).contains(&later), "{later:?}");
 }
 
+// Covers R11.
 #[test]
-fn r11_a_restored_lease_that_is_released_waits_for_the_old_cluster() {
+fn a_restored_lease_that_is_released_waits_for_the_old_cluster() {
     let mut fx = restore(&old_cluster(), false);
     let a = fx.open("a");
     let mut release = fx.update(UpdateKind::Release, address(0x10), 1);

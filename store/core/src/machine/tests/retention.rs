@@ -49,8 +49,9 @@ fn ranges(applied: &Applied) -> Vec<(u64, bool)> {
         .collect()
 }
 
+// Covers SEC-02.
 #[test]
-fn sec_02_the_oldest_free_lease_is_forgotten_and_its_range_replaced_once() {
+fn the_oldest_free_lease_is_forgotten_and_its_range_replaced_once() {
     let (mut fx, a) = keeping_two(true);
     lease_and_release(&mut fx, a, 0x12);
     assert_eq!(ranges(&lease_and_release(&mut fx, a, 0x11)), []);
@@ -74,8 +75,9 @@ fn sec_02_the_oldest_free_lease_is_forgotten_and_its_range_replaced_once() {
     assert_eq!(fx.grant(a, 1)[0].index, 5, "fresh ranges go first");
 }
 
+// Covers SEC-02.
 #[test]
-fn sec_02_a_small_pool_replaces_no_range() {
+fn a_small_pool_replaces_no_range() {
     let (mut fx, a) = keeping_two(false);
     for n in 0x10..0x14 {
         assert_eq!(ranges(&lease_and_release(&mut fx, a, n)), []);

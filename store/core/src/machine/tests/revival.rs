@@ -31,13 +31,16 @@ fn grant_indexes(fx: &mut Fixture, epoch: Epoch, ranges: u32) -> Vec<u64> {
     fx.grant(epoch, ranges).iter().map(|r| r.index).collect()
 }
 
+// Covers PD-14.
 #[test]
-fn pd_14_readded_pool_keeps_its_leases() {
+fn readded_pool_keeps_its_leases() {
     let mut fx = Fixture::new();
     let pool = fx.pool();
-    let (a, b) = (fx.open("a"), fx.open("b"));
+    let a = fx.open("a");
+    let b = fx.open("b");
     assert_eq!(grant_indexes(&mut fx, a, 2), [0, 1]);
     fx.promise(a, address(0x11), 1).unwrap();
+
     fx.configure(&elsewhere());
     assert_ne!(fx.pool(), pool);
     fx.acknowledge(a);
@@ -48,8 +51,10 @@ fn pd_14_readded_pool_keeps_its_leases() {
         "both have acknowledged"
     );
     assert_eq!(fx.state(address(0x11)), LeaseState::Active);
+
     fx.configure(&network());
     assert_eq!(fx.state(address(0x11)), LeaseState::Active);
+
     // Either partner can extend it (R5), and each range can be granted again exactly once.
     fx.promise(b, address(0x11), 1).unwrap();
     let mut granted = grant_indexes(&mut fx, b, 8);
@@ -65,8 +70,9 @@ fn pd_14_readded_pool_keeps_its_leases() {
 }
 
 /// An operator applies the wrong file, and then the right one again.
+// Covers FO-908.
 #[test]
-fn fo_908_readded_relationship_and_link_keep_ids_and_leases() {
+fn readded_relationship_and_link_keep_ids_and_leases() {
     remove_and_readd(false);
     // The file has the server DUID, as `network show` prints it.
     remove_and_readd(true);
@@ -75,9 +81,11 @@ fn fo_908_readded_relationship_and_link_keep_ids_and_leases() {
 fn remove_and_readd(explicit_duid: bool) {
     let mut fx = Fixture::new();
     let before = fx.machine.network().unwrap().clone();
-    let (a, b) = (fx.open("a"), fx.open("b"));
+    let a = fx.open("a");
+    let b = fx.open("b");
     fx.grant(a, 2);
     fx.promise(a, address(0x11), 1).unwrap();
+
     let mut wrong = elsewhere();
     wrong.links[0].name = "other-link".into();
     wrong.pools[0].link = "other-link".into();
@@ -86,15 +94,18 @@ fn remove_and_readd(explicit_duid: bool) {
     fx.acknowledge(a);
     fx.acknowledge(b);
     fx.configure(&wrong);
+
     // The former names are on disk, too.
     fx.machine =
         Machine::from_rows(&mut fx.machine.rows().collect::<Vec<_>>().into_iter()).unwrap();
+
     let mut right = network();
     if explicit_duid {
         right.relationships[0].server_duid =
             before.relationships[0].server_duid.as_bytes().to_vec();
     }
     fx.configure(&right);
+
     let after = fx.machine.network().unwrap().clone();
     assert_eq!(
         (after.links[0].id, after.relationships[0].id),
@@ -108,8 +119,9 @@ fn remove_and_readd(explicit_duid: bool) {
     fx.promise(b, address(0x11), 1).unwrap();
 }
 
+// Covers FO-908.
 #[test]
-fn fo_908_renamed_relationship_keeps_exclusive_server_duid() {
+fn renamed_relationship_keeps_exclusive_server_duid() {
     let mut fx = Fixture::new();
     let before = fx.machine.network().unwrap().relationships[0].clone();
     let renamed = |duid: &[u8]| {
@@ -119,10 +131,12 @@ fn fo_908_renamed_relationship_keeps_exclusive_server_duid() {
         network
     };
     fx.configure(&renamed(before.server_duid.as_bytes()));
+
     // The next file need not have the DUID, and may use the old name for another relationship.
     let mut both = renamed(&[]);
     let mut another = network();
-    (another.links[0].name, another.pools[0].name) = ("other-link".into(), "other".into());
+    another.links[0].name = "other-link".into();
+    another.pools[0].name = "other".into();
     another.links[0].prefixes = vec![
         "2001:db8:2::/64"
             .parse::<leasehold_proto::types::Prefix>()
@@ -136,6 +150,7 @@ fn fo_908_renamed_relationship_keeps_exclusive_server_duid() {
     both.links.append(&mut another.links);
     both.pools.append(&mut another.pools);
     both.relationships.append(&mut another.relationships);
+
     let applied = fx.configure(&both);
     assert!(
         matches!(applied.outcomes[..], [Outcome::NetworkApplied { .. }]),
@@ -145,6 +160,7 @@ fn fo_908_renamed_relationship_keeps_exclusive_server_duid() {
     let after = fx.machine.network().unwrap();
     assert_eq!(after.relationships[0].server_duid, before.server_duid);
     assert_ne!(after.relationships[1].server_duid, before.server_duid);
+
     // Another relationship cannot have the same DUID.
     both.relationships[1].server_duid = before.server_duid.as_bytes().to_vec();
     let applied = fx.configure(&both);
@@ -155,40 +171,50 @@ fn fo_908_renamed_relationship_keeps_exclusive_server_duid() {
     );
 }
 
+// Covers FO-509.
 #[test]
-fn fo_509_readded_pool_applies_shorter_quarantine() {
+fn readded_pool_applies_shorter_quarantine() {
     let with = |secs| {
         let mut network = network();
         network.pools[0].decline_quarantine_secs = secs;
         network
     };
+
     let mut fx = Fixture::new();
     fx.configure(&with(50_000));
-    let (a, b) = (fx.open("a"), fx.open("b"));
+    let a = fx.open("a");
+    let b = fx.open("b");
     fx.grant(a, 1);
     fx.promise(a, address(0x10), 1).unwrap();
+
     let mut decline = fx.update(UpdateKind::Decline, address(0x10), 1);
     decline.base_version = fx.lease(address(0x10)).version;
     fx.report(a, decline).unwrap();
+
     fx.configure(&elsewhere());
     fx.acknowledge(a);
     fx.acknowledge(b);
     fx.configure(&with(5_000));
     assert_eq!(fx.state(address(0x10)), LeaseState::Abandoned);
+
     // The shorter quarantine applies, as it would on a restarted node.
     fx.advance(6_000);
     assert_ne!(fx.state(address(0x10)), LeaseState::Abandoned);
 }
 
+// Covers PD-14.
 #[test]
-fn pd_14_session_that_missed_pool_removal_keeps_its_ranges() {
+fn session_that_missed_pool_removal_keeps_its_ranges() {
     let mut fx = Fixture::new();
-    let (a, b) = (fx.open("a"), fx.open("b"));
+    let a = fx.open("a");
+    let b = fx.open("b");
     assert_eq!(grant_indexes(&mut fx, a, 1), [0]);
     assert_eq!(grant_indexes(&mut fx, b, 1), [1]);
+
     fx.configure(&elsewhere());
     fx.acknowledge(b);
     fx.configure(&network());
+
     let owners: Vec<_> = fx
         .machine
         .ranges()
@@ -196,6 +222,7 @@ fn pd_14_session_that_missed_pool_removal_keeps_its_ranges() {
         .map(|r| r.range.index)
         .collect();
     assert_eq!(owners, [0], "`a` never acknowledged the removal");
+
     fx.promise(a, address(0x12), 1).unwrap();
     assert_eq!(
         fx.promise(b, address(0x15), 2).unwrap_err(),
@@ -211,12 +238,15 @@ fn pd_14_session_that_missed_pool_removal_keeps_its_ranges() {
 fn deleted_pool_returns_as_new_generation() {
     let mut fx = Fixture::new();
     let pool = fx.pool();
-    let (a, b) = (fx.open("a"), fx.open("b"));
+    let a = fx.open("a");
+    let b = fx.open("b");
     assert_eq!(grant_indexes(&mut fx, a, 2), [0, 1]);
     fx.promise(a, address(0x11), 1).unwrap();
+
     fx.configure(&elsewhere());
     fx.acknowledge(a);
     fx.acknowledge(b);
+
     fx.advance(100);
     fx.acknowledge(a);
     fx.acknowledge(b);
@@ -228,8 +258,10 @@ fn deleted_pool_returns_as_new_generation() {
         fx.machine.pool_views().all(|p| !p.retired),
         "and it is forgotten"
     );
+
     fx.configure(&network());
     assert_ne!(fx.pool(), pool);
+
     // A client may claim its old address, which another client may since hold on an unreported lease.
     assert_eq!(grant_indexes(&mut fx, a, 2), [0, 1]);
     let mut claim = fx.update(UpdateKind::Adopt, address(0x11), 1);
@@ -239,6 +271,7 @@ fn deleted_pool_returns_as_new_generation() {
         UpdateRefusal::NotAdopted,
         "R7"
     );
+
     claim.prefix = address(0x19);
     assert_eq!(grant_indexes(&mut fx, a, 1), [2]);
     fx.report(b, claim).expect("never granted before");
@@ -247,18 +280,22 @@ fn deleted_pool_returns_as_new_generation() {
 #[test]
 fn readded_pool_waits_for_ranges_of_interim_pool() {
     let mut fx = Fixture::new();
-    let (a, b) = (fx.open("a"), fx.open("b"));
+    let a = fx.open("a");
+    let b = fx.open("b");
     assert_eq!(grant_indexes(&mut fx, a, 2), [0, 1]);
     assert_eq!(grant_indexes(&mut fx, b, 2), [2, 3]);
     fx.promise(b, address(0x1c), 1).unwrap();
+
     fx.configure(&overlapping());
     fx.acknowledge(a);
     fx.acknowledge(b);
+
     let other = fx.pool();
     assert_eq!(grant_indexes(&mut fx, a, 1), [0]);
     let mut update = fx.update(UpdateKind::Promise, address(0x11), 9);
     update.pool = other;
     fx.report(a, update).unwrap();
+
     fx.configure(&network());
     let mut granted = grant_indexes(&mut fx, b, 8);
     granted.sort_unstable();
@@ -267,6 +304,7 @@ fn readded_pool_waits_for_ranges_of_interim_pool() {
         [1, 2, 3],
         "`a` owns range 0 through the other pool"
     );
+
     fx.acknowledge(a);
     fx.acknowledge(b);
     assert_eq!(grant_indexes(&mut fx, b, 8), [0]);

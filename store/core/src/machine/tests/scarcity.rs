@@ -50,9 +50,11 @@ fn view(machine: &Machine, pool: PoolId) -> PoolView {
 #[test]
 fn exhaustion_is_reported_a_second_after_return_request() {
     let mut fx = Fixture::new();
-    let (a, b) = (fx.open("a"), fx.open("b"));
+    let a = fx.open("a");
+    let b = fx.open("b");
     let pool = fx.pool();
     assert_eq!(fx.grant(a, 4).len(), 4);
+
     let events = fx.request(b, pool, 4);
     assert_eq!(
         return_request(&events),
@@ -65,9 +67,11 @@ fn exhaustion_is_reported_a_second_after_return_request() {
         [],
         "it is not asked twice, and nothing is known yet"
     );
+
     fx.advance(1);
     let events = fx.request(b, pool, 4);
     assert!(is_exhausted(&events, b) && return_request(&events).is_none());
+
     fx.advance(4);
     assert_eq!(
         return_request(&fx.request(b, pool, 1)),
@@ -79,9 +83,11 @@ fn exhaustion_is_reported_a_second_after_return_request() {
 #[test]
 fn returned_ranges_go_to_the_requester() {
     let mut fx = Fixture::new();
-    let (a, b) = (fx.open("a"), fx.open("b"));
+    let a = fx.open("a");
+    let b = fx.open("b");
     let pool = fx.pool();
     let a_ranges = fx.grant(a, 4);
+
     fx.request(b, pool, 1);
     fx.return_ranges(a, &a_ranges[..1]);
     assert_eq!(
@@ -90,6 +96,7 @@ fn returned_ranges_go_to_the_requester() {
         "not granted back to the returning session"
     );
     assert_eq!(granted(&fx.request(b, pool, 1), b), a_ranges[..1]);
+
     // Both need more ranges now, but return requests are rate-limited.
     let mut requests = 0;
     for _ in 0..40 {
@@ -103,9 +110,11 @@ fn returned_ranges_go_to_the_requester() {
 #[test]
 fn successful_return_resets_backoff() {
     let mut fx = Fixture::new();
-    let (a, b) = (fx.open("a"), fx.open("b"));
+    let a = fx.open("a");
+    let b = fx.open("b");
     let pool = fx.pool();
     let a_ranges = fx.grant(a, 4);
+
     for range in a_ranges.chunks(1) {
         assert!(
             return_request(&fx.request(b, pool, 1)).is_some(),
@@ -114,6 +123,7 @@ fn successful_return_resets_backoff() {
         fx.return_ranges(a, range);
         assert_eq!(granted(&fx.request(b, pool, 1), b), range);
     }
+
     assert!(
         is_exhausted(&fx.request(b, pool, 1), b),
         "it has nothing left"
@@ -123,7 +133,8 @@ fn successful_return_resets_backoff() {
 #[test]
 fn pending_return_request_does_not_delay_partners_request() {
     let mut fx = Fixture::new();
-    let (a, b) = (fx.open("a"), fx.open("b"));
+    let a = fx.open("a");
+    let b = fx.open("b");
     let pool = fx.pool();
     fx.grant(a, 2);
     fx.grant(b, 2);
@@ -140,7 +151,8 @@ fn pending_return_request_does_not_delay_partners_request() {
 #[test]
 fn ranges_are_not_kept_for_closed_requester() {
     let mut fx = Fixture::new();
-    let (a, b) = (fx.open("a"), fx.open("b"));
+    let a = fx.open("a");
+    let b = fx.open("b");
     let pool = fx.pool();
     let a_ranges = fx.grant(a, 4);
     fx.request(b, pool, 1);
@@ -154,7 +166,8 @@ fn ranges_are_not_kept_for_closed_requester() {
 #[test]
 fn exhaustion_is_immediate_if_partner_has_terminated() {
     let mut fx = Fixture::new();
-    let (a, b) = (fx.open("a"), fx.open("b"));
+    let a = fx.open("a");
+    let b = fx.open("b");
     let pool = fx.pool();
     fx.grant(a, 4);
     fx.acknowledge(b);
@@ -167,14 +180,17 @@ fn exhaustion_is_immediate_if_partner_has_terminated() {
 }
 
 /// The example from RFC 7031 §3.1.3: one address, two partitioned partners, and a client on each side.
+// Covers FO-211.
 #[test]
-fn fo_211_a_pool_of_one_address_has_one_owner_at_any_time() {
+fn a_pool_of_one_address_has_one_owner_at_any_time() {
     let mut fx = Fixture::new();
     fx.configure(&single_address());
     let pool = fx.pool();
-    let (a, b) = (fx.open("a"), fx.open("b"));
+    let a = fx.open("a");
+    let b = fx.open("b");
     let only = fx.grant(a, 1);
     assert_eq!(only.len(), 1);
+
     // The owner is silent, so the address is not granted until it has fully expired.
     assert_eq!(return_request(&fx.request(b, pool, 1)), Some((a, 1)));
     let mut waited = 0;
@@ -187,22 +203,26 @@ fn fo_211_a_pool_of_one_address_has_one_owner_at_any_time() {
         }
         assert!(waited < 2000, "never granted");
     };
+
     assert_eq!(b_range, only[0]);
     assert!(
         waited >= AUTONOMY_SECS + u64::from(MCLT_SECS),
         "after {waited} s"
     );
+
     // The old owner has fully expired, so its promise is refused.
     assert!(fx.promise(a, address(0x10), 1).is_err());
     fx.promise(b, address(0x10), 2).unwrap();
 }
 
+// Covers FO-211.
 #[test]
-fn fo_211_an_idle_owner_hands_the_only_address_over() {
+fn an_idle_owner_hands_the_only_address_over() {
     let mut fx = Fixture::new();
     fx.configure(&single_address());
     let pool = fx.pool();
-    let (a, b) = (fx.open("a"), fx.open("b"));
+    let a = fx.open("a");
+    let b = fx.open("b");
     let only = fx.grant(a, 1);
     assert_eq!(return_request(&fx.request(b, pool, 1)), Some((a, 1)));
     fx.return_ranges(a, &only);
@@ -282,10 +302,13 @@ fn pool_view_reports_granted_and_closed_slots() {
     network.pools[0].last = bits("2001:db8:1::1e").to_be_bytes().to_vec();
     fx.configure(&network);
     let pool = fx.pool();
-    let (a, b) = (fx.open("a"), fx.open("b"));
+
+    let a = fx.open("a");
+    let b = fx.open("b");
     fx.grant(a, 1);
     fx.promise(a, address(0x10), 1).unwrap();
     fx.grant(b, 3);
+
     let stats = view(&fx.machine, pool);
     assert_eq!(
         (stats.slots, stats.granted, stats.closed, stats.free),
@@ -293,6 +316,7 @@ fn pool_view_reports_granted_and_closed_slots() {
     );
     assert_eq!(stats.leases.iter().map(|(_, n)| n).sum::<u64>(), 1);
     assert!(stats.leases.contains(&(LeaseState::Active, 1)) && stats.closed_until.is_none());
+
     fx.open("b");
     let stats = view(&fx.machine, pool);
     assert_eq!((stats.granted, stats.closed, stats.free), (4, 11, 0));

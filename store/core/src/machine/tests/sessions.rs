@@ -8,8 +8,9 @@ use leasehold_proto::types::{LogIndex, UpdateSeq};
 use std::sync::Arc;
 use std::time::Duration;
 
+// Covers FO-803, FO-909.
 #[test]
-fn fo_803_fo_909_resent_batch_is_applied_once() {
+fn resent_batch_is_applied_once() {
     let mut fx = Fixture::new();
     let a = fx.open("a");
     fx.grant(a, 1);
@@ -47,17 +48,21 @@ fn order_a_gap_is_refused() {
     );
 }
 
+// Covers R1.
 #[test]
-fn r1_ranges_have_one_owner() {
+fn ranges_have_one_owner() {
     let mut fx = Fixture::new();
-    let (a, b) = (fx.open("a"), fx.open("b"));
-    let (a_ranges, b_ranges) = (fx.grant(a, 3), fx.grant(b, 3));
+    let a = fx.open("a");
+    let b = fx.open("b");
+    let a_ranges = fx.grant(a, 3);
+    let b_ranges = fx.grant(b, 3);
     assert_eq!((a_ranges.len(), b_ranges.len()), (3, 1));
     assert!(a_ranges.iter().all(|r| !b_ranges.contains(r)));
 }
 
+// Covers R6.
 #[test]
-fn r6_a_new_session_supersedes_the_old_and_gets_other_ranges() {
+fn a_new_session_supersedes_the_old_and_gets_other_ranges() {
     let mut fx = Fixture::new();
     let old = fx.open("a");
     let old_grant = fx.grant(old, 1);
@@ -87,8 +92,9 @@ fn r6_a_new_session_supersedes_the_old_and_gets_other_ranges() {
     );
 }
 
+// Covers R4.
 #[test]
-fn r4_closed_ranges_reopen_exactly_at_full_expiry() {
+fn closed_ranges_reopen_exactly_at_full_expiry() {
     let mut fx = Fixture::new();
     let old = fx.open("a");
     let old_grant = fx.grant(old, 1)[0];
@@ -116,8 +122,9 @@ fn r4_closed_ranges_reopen_exactly_at_full_expiry() {
     assert_eq!(applied.outcomes, [Outcome::UnknownSession]);
 }
 
+// Covers R4.
 #[test]
-fn r4_updates_from_fully_expired_session_are_fenced() {
+fn updates_from_fully_expired_session_are_fenced() {
     let mut fx = Fixture::new();
     let a = fx.open("a");
     fx.grant(a, 1);
@@ -138,8 +145,9 @@ fn r4_updates_from_fully_expired_session_are_fenced() {
     assert_eq!(fx.lease(address(0x10)), before);
 }
 
+// Covers R4.
 #[test]
-fn r4_a_session_past_its_deadline_is_never_extended_again() {
+fn a_session_past_its_deadline_is_never_extended_again() {
     let mut fx = Fixture::new();
     let a = fx.open("a");
     fx.grant(a, 1);
@@ -152,8 +160,9 @@ fn r4_a_session_past_its_deadline_is_never_extended_again() {
     assert_eq!(fx.grant(a, 1), []);
 }
 
+// Covers R4.
 #[test]
-fn r4_a_clean_stop_leaves_nothing_to_wait_for() {
+fn a_clean_stop_leaves_nothing_to_wait_for() {
     let mut fx = Fixture::new();
     let a = fx.open("a");
     let a_ranges = fx.grant(a, 4);
@@ -167,8 +176,9 @@ fn r4_a_clean_stop_leaves_nothing_to_wait_for() {
     assert_eq!(fx.grant(b, 4).len(), 4);
 }
 
+// Covers FO-906.
 #[test]
-fn fo_906_cluster_time_never_goes_back() {
+fn cluster_time_never_goes_back() {
     let mut fx = Fixture::new();
     fx.advance(100);
     let time = fx.machine.time();
@@ -192,8 +202,9 @@ fn crash_looping_leaves_half_of_a_pool_to_the_partner() {
 }
 
 /// Needed when a client presents an address from another server that lies in an unowned range.
+// Covers R1.
 #[test]
-fn r1_range_can_be_requested_by_index() {
+fn range_can_be_requested_by_index() {
     let request = |fx: &mut Fixture, epoch, index| {
         let mut batch = fx.batch(epoch);
         batch.requests.push(RangeRequest {
@@ -210,8 +221,10 @@ fn r1_range_can_be_requested_by_index() {
             });
         granted.collect::<Vec<_>>()
     };
+
     let mut fx = Fixture::new();
-    let (a, b) = (fx.open("a"), fx.open("b"));
+    let a = fx.open("a");
+    let b = fx.open("b");
     assert_eq!(request(&mut fx, a, 2), [2]);
     assert_eq!(request(&mut fx, b, 2), [0; 0], "it has an owner");
     assert_eq!(request(&mut fx, b, 99), [0; 0], "there is no such range");

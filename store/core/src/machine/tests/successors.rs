@@ -103,6 +103,7 @@ fn clients_keep_offered_addresses_across_pool_changes() {
         other.pools[0].range_bits = Some(1);
         other
     };
+
     for (case, before, after, ranges) in [
         (
             "it begins earlier",
@@ -131,7 +132,8 @@ fn clients_keep_offered_addresses_across_pool_changes() {
     ] {
         let mut fx = Fixture::new();
         fx.configure(&before);
-        let (a, b) = (fx.open("a"), fx.open("b"));
+        let a = fx.open("a");
+        let b = fx.open("b");
         granted(&mut fx, a);
         for (client, last) in [(1, 0x11), (2, 0x1c)] {
             fx.report(
@@ -140,6 +142,7 @@ fn clients_keep_offered_addresses_across_pool_changes() {
             )
             .unwrap();
         }
+
         fx.configure(&after);
         for (client, last) in [(1, 0x11), (2, 0x1c)] {
             // `b` has seen the change, but `a` has not.
@@ -152,6 +155,7 @@ fn clients_keep_offered_addresses_across_pool_changes() {
             .expect(case);
             assert_eq!(fx.state(address(last)), LeaseState::Active, "{case}");
         }
+
         fx.acknowledge(a);
         fx.acknowledge(b);
         // The remaining ranges can be granted.
@@ -185,8 +189,9 @@ fn readded_larger_pool_inherits_remaining_leases() {
     assert_eq!(fx.lease(address(0x11)).pool, fx.pool());
 }
 
+// Covers R5.
 #[test]
-fn r5_new_relationship_receives_migrated_leases() {
+fn new_relationship_receives_migrated_leases() {
     let mut fx = Fixture::new();
     let a = fx.open("a");
     fx.grant(a, 1);
@@ -216,12 +221,16 @@ fn r5_new_relationship_receives_migrated_leases() {
 }
 
 /// Leases migrate in steps, so an extension can arrive before its lease has migrated.
+// Covers R5.
 #[test]
-fn r5_extension_migrates_its_lease_and_reaches_both_relationships() {
-    let (first, last) = (0x1000, 0x1000 + 3 * u16::try_from(STEP_MAX).unwrap() - 1);
+fn extension_migrates_its_lease_and_reaches_both_relationships() {
+    let first = 0x1000;
+    let last = 0x1000 + 3 * u16::try_from(STEP_MAX).unwrap() - 1;
     let enlarged = |mut network: v1::Network| {
         let pool = &mut network.pools[0];
-        (pool.first, pool.last, pool.range_bits) = (bits_of(first), bits_of(last), Some(10));
+        pool.first = bits_of(first);
+        pool.last = bits_of(last);
+        pool.range_bits = Some(10);
         network
     };
     let promise = |fx: &Fixture, at: u16| {
@@ -256,8 +265,9 @@ fn r5_extension_migrates_its_lease_and_reaches_both_relationships() {
 }
 
 /// R2, R4: a frontend that has not seen its pool move may keep extending leases.
+// Covers R2.
 #[test]
-fn r2_migrated_lease_waits_for_former_partners() {
+fn migrated_lease_waits_for_former_partners() {
     let release = |fx: &mut Fixture, by: Epoch| {
         let released = current_update(fx, UpdateKind::Release, address(0x11), 1);
         fx.report(
@@ -270,17 +280,21 @@ fn r2_migrated_lease_waits_for_former_partners() {
         .unwrap();
         fx.acknowledge(by);
     };
+
     let mut fx = Fixture::new();
-    let (a, b) = (fx.open("a"), fx.open("b"));
+    let a = fx.open("a");
+    let b = fx.open("b");
     fx.grant(a, 1);
     fx.promise(a, address(0x11), 1).unwrap();
     fx.acknowledge(b);
+
     fx.configure(&moved());
     let c = fx.open("c");
     fx.acknowledge(c);
     fx.acknowledge(b);
     release(&mut fx, c);
     assert_eq!(fx.state(address(0x11)), LeaseState::Released);
+
     // `a` reports its promise and then acknowledges everything.
     fx.promise(a, address(0x11), 1).unwrap();
     assert_eq!(fx.state(address(0x11)), LeaseState::Active);
@@ -294,19 +308,23 @@ fn r2_migrated_lease_waits_for_former_partners() {
     );
 }
 
+// Covers R4.
 #[test]
-fn r4_silent_former_partner_blocks_leases_until_fully_expired() {
+fn silent_former_partner_blocks_leases_until_fully_expired() {
     let mut fx = Fixture::new();
-    let (a, b) = (fx.open("a"), fx.open("b"));
+    let a = fx.open("a");
+    let b = fx.open("b");
     fx.grant(a, 1);
     fx.promise(a, address(0x11), 1).unwrap();
     fx.acknowledge(b);
+
     // The new pool has a shorter autonomy, but `a` still uses the old one.
     let mut moved = moved();
     moved.pools[0].autonomy_ms = 1000;
     fx.configure(&moved);
     let c = fx.open("c");
     fx.acknowledge(b);
+
     let released = current_update(&fx, UpdateKind::Release, address(0x11), 1);
     fx.report(
         c,
@@ -316,6 +334,7 @@ fn r4_silent_former_partner_blocks_leases_until_fully_expired() {
         },
     )
     .unwrap();
+
     let mut waited = 0;
     while fx.state(address(0x11)) != LeaseState::Free {
         assert!(waited < 10 * AUTONOMY_SECS, "the wait must end");
@@ -332,7 +351,8 @@ fn r4_silent_former_partner_blocks_leases_until_fully_expired() {
 #[test]
 fn leases_migrate_on_upgrade_identically_on_all_nodes() {
     let mut fx = Fixture::new();
-    let (a, b) = (fx.open("a"), fx.open("b"));
+    let a = fx.open("a");
+    let b = fx.open("b");
     fx.grant(a, 1);
     fx.promise(a, address(0x11), 1).unwrap();
     fx.apply_as(2, vec![network_command(moved())]);
@@ -347,8 +367,9 @@ fn leases_migrate_on_upgrade_identically_on_all_nodes() {
     assert!(fx.machine.rows().eq(restarted.machine.rows()));
 }
 
+// Covers R6.
 #[test]
-fn r6_closed_ranges_count_for_successor_pool() {
+fn closed_ranges_count_for_successor_pool() {
     let mut fx = Fixture::new();
     let a = fx.open("a");
     assert_eq!(fx.grant(a, 2).len(), 2);
@@ -366,18 +387,22 @@ fn r6_closed_ranges_count_for_successor_pool() {
     );
 }
 
+// Covers R6.
 #[test]
-fn r6_closed_ranges_outside_smaller_pool_do_not_count() {
+fn closed_ranges_outside_smaller_pool_do_not_count() {
     let truncated = ending_at(0x13);
     let mut replaced = truncated.clone();
     replaced.pools[0].range_bits = Some(1);
+
     for smaller in [truncated, replaced] {
         let mut fx = Fixture::new();
-        let (a, b) = (fx.open("a"), fx.open("b"));
+        let a = fx.open("a");
+        let b = fx.open("b");
         let first = fx.grant(b, 1);
         assert_eq!(fx.grant(a, 3).len(), 3);
         fx.return_ranges(b, &first);
         let again = fx.open("a");
+
         fx.configure(&smaller);
         let view = fx.machine.pool_views().find(|view| !view.retired).unwrap();
         assert_eq!(
@@ -389,12 +414,15 @@ fn r6_closed_ranges_outside_smaller_pool_do_not_count() {
     }
 }
 
+// Covers R4.
 #[test]
-fn r4_later_edits_do_not_lengthen_the_wait_for_a_session_that_knew_the_pool() {
+fn later_edits_do_not_lengthen_the_wait_for_a_session_that_knew_the_pool() {
     let mut fx = Fixture::new();
-    let (a, b) = (fx.open("a"), fx.open("b"));
+    let a = fx.open("a");
+    let b = fx.open("b");
     fx.grant(a, 1);
     fx.promise(a, address(0x11), 1).unwrap();
+
     // The lease stays in its pool until it ends.
     let mut other = with_pool_bounds(0x18, 0x1f);
     other.pools[0].range_bits = Some(1);
@@ -404,6 +432,7 @@ fn r4_later_edits_do_not_lengthen_the_wait_for_a_session_that_knew_the_pool() {
     fx.acknowledge(b);
     fx.grant(a, 1);
     fx.open("a");
+
     let closed_until = |fx: &Fixture| {
         fx.machine
             .pool_views()
@@ -415,13 +444,15 @@ fn r4_later_edits_do_not_lengthen_the_wait_for_a_session_that_knew_the_pool() {
     };
     let before = closed_until(&fx);
     assert!(before.saturating_since(fx.now()).as_secs() < AUTONOMY_SECS);
+
     other.relationships[0].preference = 7;
     fx.configure(&other);
     assert_eq!(closed_until(&fx), before);
 }
 
+// Covers R6.
 #[test]
-fn r6_closed_ranges_past_truncated_end_do_not_count() {
+fn closed_ranges_past_truncated_end_do_not_count() {
     let mut fx = Fixture::new();
     let a = fx.open("a");
     assert_eq!(fx.grant(a, 2).len(), 2);

@@ -56,8 +56,9 @@ fn withdraw(fx: &mut Fixture, name: &str) -> Outcome {
     .remove(0)
 }
 
+// Covers R6.
 #[test]
-fn r6_restart_with_same_lock_proves_predecessor_terminated() {
+fn restart_with_same_lock_proves_predecessor_terminated() {
     let mut fx = Fixture::new();
     let old = fx.open_on("a", Some(HOST));
     let range = fx.grant(old, 1)[0];
@@ -78,8 +79,9 @@ fn r6_restart_with_same_lock_proves_predecessor_terminated() {
     assert!(promise_secs() < AUTONOMY_SECS);
 }
 
+// Covers R6.
 #[test]
-fn r6_another_lock_or_none_proves_nothing() {
+fn another_lock_or_none_proves_nothing() {
     // A proof with the same count comes from the same process: a late message, or a second session.
     let other_boot = HostProof {
         boot_id: [9; 16],
@@ -113,8 +115,9 @@ fn r6_another_lock_or_none_proves_nothing() {
     assert_eq!(status(&fx, range), RangeStatus::Closed);
 }
 
+// Covers R6.
 #[test]
-fn r6_reported_leases_of_terminated_session_are_kept() {
+fn reported_leases_of_terminated_session_are_kept() {
     let mut fx = Fixture::new();
     let old = fx.open_on("a", Some(HOST));
     fx.grant(old, 1);
@@ -134,9 +137,11 @@ fn r6_reported_leases_of_terminated_session_are_kept() {
 /// A released lease from a crashed session of `a`. All active sessions have acknowledged the release.
 fn ended_lease_of_a_crashed_session(host: Option<HostProof>) -> (Fixture, Epoch) {
     let mut fx = Fixture::new();
-    let (old, b) = (fx.open_on("a", host), fx.open("b"));
+    let old = fx.open_on("a", host);
+    let b = fx.open("b");
     fx.grant(old, 1);
     fx.promise(old, address(0x10), 1).unwrap();
+
     let a = fx.open_on(
         "a",
         host.map(|held| HostProof {
@@ -145,6 +150,7 @@ fn ended_lease_of_a_crashed_session(host: Option<HostProof>) -> (Fixture, Epoch)
         }),
     );
     fx.acknowledge(a);
+
     let mut release = fx.update(UpdateKind::Release, address(0x10), 1);
     release.base_version = fx.index();
     fx.report(b, release).unwrap();
@@ -158,8 +164,9 @@ fn ended_lease_of_a_crashed_session(host: Option<HostProof>) -> (Fixture, Epoch)
     (fx, b)
 }
 
+// Covers R2.
 #[test]
-fn r2_host_proof_unblocks_leases_once_promises_run_out() {
+fn host_proof_unblocks_leases_once_promises_run_out() {
     let acked = u64::from(VALID_SECS + MCLT_SECS);
     let margin = Timing::default()
         .margin(Duration::from_secs(acked + AUTONOMY_SECS))
@@ -169,16 +176,20 @@ fn r2_host_proof_unblocks_leases_once_promises_run_out() {
     assert_eq!(fx.state(address(0x10)), LeaseState::Free);
 }
 
+// Covers R2.
 #[test]
-fn r2_superseded_session_does_not_block_later_assignments() {
+fn superseded_session_does_not_block_later_assignments() {
     let mut fx = Fixture::new();
-    let (old, b) = (fx.open("a"), fx.open("b"));
+    let old = fx.open("a");
+    let b = fx.open("b");
     fx.grant(old, 1);
     let a = fx.open("a");
+
     let range = fx.grant(b, 1);
     assert_eq!(range.len(), 1);
     fx.promise(b, address(0x14), 1).unwrap();
     assert_eq!(fx.lease(address(0x14)).created, fx.index());
+
     let mut release = fx.update(UpdateKind::Release, address(0x14), 1);
     release.base_version = fx.index();
     fx.report(b, release).unwrap();
@@ -191,34 +202,42 @@ fn r2_superseded_session_does_not_block_later_assignments() {
     );
 }
 
+// Covers R2.
 #[test]
-fn r2_superseded_session_blocks_its_own_assignments() {
+fn superseded_session_blocks_its_own_assignments() {
     let mut fx = Fixture::new();
-    let (old, b) = (fx.open("a"), fx.open("b"));
+    let old = fx.open("a");
+    let b = fx.open("b");
     fx.grant(old, 1);
     let a = fx.open("a");
     let superseded = fx.index();
+
     fx.promise(old, address(0x10), 1).unwrap();
     assert_eq!(fx.lease(address(0x10)).created, superseded);
+
     let mut release = fx.update(UpdateKind::Release, address(0x10), 1);
     release.base_version = fx.index();
     fx.report(b, release).unwrap();
     fx.acknowledge(a);
     fx.acknowledge(b);
     assert_eq!(fx.state(address(0x10)), LeaseState::Released);
+
     // The old session is still running and acknowledges the release.
     fx.acknowledge(old);
     assert_eq!(fx.state(address(0x10)), LeaseState::Free);
 }
 
+// Covers R2.
 #[test]
-fn r2_lease_stays_blocked_when_another_session_is_deleted() {
+fn lease_stays_blocked_when_another_session_is_deleted() {
     let mut fx = Fixture::new();
-    let (a, old) = (fx.open("a"), fx.open("b"));
+    let a = fx.open("a");
+    let old = fx.open("b");
     fx.grant(a, 1);
     fx.promise(a, address(0x10), 1).unwrap();
     fx.acknowledge(old);
     let b = fx.open("b");
+
     let mut release = fx.update(UpdateKind::Release, address(0x10), 1);
     release.base_version = fx.index();
     fx.report(a, release).unwrap();
@@ -229,6 +248,7 @@ fn r2_lease_stays_blocked_when_another_session_is_deleted() {
         LeaseState::Released,
         "the old session may have extended it"
     );
+
     // A clean restart triggers a rescan of blocked leases.
     let mut last = fx.batch(a);
     last.closing = true;
@@ -241,22 +261,28 @@ fn r2_lease_stays_blocked_when_another_session_is_deleted() {
         fx.acknowledge(b);
         assert_eq!(fx.state(address(0x10)), LeaseState::Released);
     }
+
     fx.acknowledge(old);
     assert_eq!(fx.state(address(0x10)), LeaseState::Free);
 }
 
+// Covers FO-704.
 #[test]
-fn fo_704_declaring_a_frontend_down_ends_its_autonomy_now() {
+fn declaring_a_frontend_down_ends_its_autonomy_now() {
     let mut fx = Fixture::new();
-    let (a, b) = (fx.open("a"), fx.open("b"));
+    let a = fx.open("a");
+    let b = fx.open("b");
     let range = fx.grant(a, 4)[0];
     assert_eq!(fx.grant(b, 1), []);
+
     assert_eq!(declare(&mut fx, "a").outcomes, [Outcome::Declared(vec![a])]);
     assert_eq!(status(&fx, range), RangeStatus::Closed);
+
     // The session is not extended, but its earlier promises are accepted while they may be valid.
     let batch = fx.batch(a);
     assert!(!fx.send(batch).0.extended);
     fx.promise(a, address(0x10), 1).unwrap();
+
     fx.advance(promise_secs() + 2);
     assert_eq!(fx.grant(b, 4).len(), 4);
     assert_eq!(
@@ -270,8 +296,9 @@ fn fo_704_declaring_a_frontend_down_ends_its_autonomy_now() {
     );
 }
 
+// Covers FO-704.
 #[test]
-fn fo_704_declare_down_spares_newer_sessions() {
+fn declare_down_spares_newer_sessions() {
     let mut fx = Fixture::new();
     let old = fx.open("a");
     fx.grant(old, 1);
@@ -285,8 +312,9 @@ fn fo_704_declare_down_spares_newer_sessions() {
     assert!(!fx.grant(new, 1).is_empty());
 }
 
+// Covers FO-914.
 #[test]
-fn fo_914_frontend_declared_down_returns_without_operator() {
+fn frontend_declared_down_returns_without_operator() {
     let mut fx = Fixture::new();
     let a = fx.open("a");
     fx.grant(a, 1);
@@ -297,8 +325,9 @@ fn fo_914_frontend_declared_down_returns_without_operator() {
     assert!(fx.send(batch).0.extended);
 }
 
+// Covers FO-704.
 #[test]
-fn fo_704_declaration_can_be_withdrawn_before_full_expiry() {
+fn declaration_can_be_withdrawn_before_full_expiry() {
     let mut fx = Fixture::new();
     let a = fx.open("a");
     let range = fx.grant(a, 1)[0];
@@ -326,8 +355,9 @@ fn fo_704_declaration_can_be_withdrawn_before_full_expiry() {
     assert_eq!(status(&fx, range), RangeStatus::Granted);
 }
 
+// Covers FO-704.
 #[test]
-fn fo_704_declaration_cannot_be_withdrawn_after_full_expiry() {
+fn declaration_cannot_be_withdrawn_after_full_expiry() {
     let mut fx = Fixture::new();
     assert_eq!(
         withdraw(&mut fx, "a"),
@@ -348,8 +378,9 @@ fn fo_704_declaration_cannot_be_withdrawn_after_full_expiry() {
     );
 }
 
+// Covers FO-704.
 #[test]
-fn fo_704_unlimited_autonomy_waits_for_an_operator() {
+fn unlimited_autonomy_waits_for_an_operator() {
     let mut fx = Fixture::new();
     let mut network = network();
     network.pools[0].autonomy_ms = u64::MAX;
@@ -367,12 +398,15 @@ fn fo_704_unlimited_autonomy_waits_for_an_operator() {
     assert_eq!(status(&fx, range), RangeStatus::Free);
 }
 
+// Covers FO-704.
 #[test]
-fn fo_704_old_expired_sessions_do_not_prevent_withdrawal() {
+fn old_expired_sessions_do_not_prevent_withdrawal() {
     let mut fx = Fixture::new();
-    let (b, old) = (fx.open("b"), fx.open("a"));
+    let b = fx.open("b");
+    let old = fx.open("a");
     fx.grant(b, 1);
     let new = fx.open("a");
+
     for _ in 0..(AUTONOMY_SECS + 2 * promise_secs()) / 60 {
         fx.advance(60);
         fx.acknowledge(new);
@@ -380,6 +414,7 @@ fn fo_704_old_expired_sessions_do_not_prevent_withdrawal() {
         fx.promise(b, address(0x10), 1).unwrap();
     }
     assert!(fx.machine.session(old).is_some(), "its row is kept");
+
     assert_eq!(
         declare(&mut fx, "a").outcomes,
         [Outcome::Declared(vec![new])]
@@ -388,21 +423,27 @@ fn fo_704_old_expired_sessions_do_not_prevent_withdrawal() {
 }
 
 /// Autonomy and MCLT were mistakenly set far too high. Only partner `a` has acknowledged the correction.
+// Covers R4.
 #[test]
-fn r4_old_limits_apply_only_until_session_acknowledges_change() {
+fn old_limits_apply_only_until_session_acknowledges_change() {
     let mut fx = Fixture::new();
-    let (a, b) = (fx.open("a"), fx.open("b"));
-    let (a_range, b_range) = (fx.grant(a, 1)[0], fx.grant(b, 1)[0]);
+    let a = fx.open("a");
+    let b = fx.open("b");
+    let a_range = fx.grant(a, 1)[0];
+    let b_range = fx.grant(b, 1)[0];
+
     let mut mistaken = network();
     mistaken.pools[0].autonomy_ms = 100 * AUTONOMY_SECS * 1000;
     mistaken.pools[0].mclt_secs = 10 * MCLT_SECS;
     fx.configure(&mistaken);
     fx.acknowledge(a);
     fx.acknowledge(b);
+
     fx.configure(&network());
     fx.acknowledge(a);
     let no_ack = fx.batch(b);
     fx.send(no_ack);
+
     let mut restarted = fx.restarted();
     for fx in [&mut fx, &mut restarted] {
         fx.advance(AUTONOMY_SECS + promise_secs() + 2);
@@ -416,6 +457,7 @@ fn r4_old_limits_apply_only_until_session_acknowledges_change() {
             RangeStatus::Granted,
             "it may use the mistaken values"
         );
+
         // `b` acknowledges the correction and then goes silent.
         fx.acknowledge(b);
         assert_eq!(status(fx, b_range), RangeStatus::Granted);
@@ -423,6 +465,7 @@ fn r4_old_limits_apply_only_until_session_acknowledges_change() {
         assert_eq!(status(fx, b_range), RangeStatus::Free);
     }
     assert!(fx.machine.rows().eq(restarted.machine.rows()));
+
     // Once all sessions have acknowledged it, a further change does not revive the mistaken values.
     let c = fx.open("a");
     let c_range = fx.grant(c, 1)[0];

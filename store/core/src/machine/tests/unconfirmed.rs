@@ -42,8 +42,9 @@ fn confirmation(fx: &Fixture) -> Confirmation {
     fx.restarted().lease(address(HELD)).confirmation
 }
 
+// Covers R11.
 #[test]
-fn r11_a_renewal_may_confirm_only_a_lease_that_cannot_have_expired() {
+fn a_renewal_may_confirm_only_a_lease_that_cannot_have_expired() {
     for (options, expected) in [
         (aged(66), Restored),
         (aged(67), Outdated),
@@ -71,14 +72,16 @@ fn r11_a_renewal_may_confirm_only_a_lease_that_cannot_have_expired() {
     }
 }
 
+// Covers R11.
 #[test]
-fn r11_the_age_of_a_backup_survives_a_second_restore() {
+fn the_age_of_a_backup_survives_a_second_restore() {
     let first = restore_with(&old_cluster(), aged(100));
     assert_eq!(confirmation(&restore_with(&first, aged(1))), Outdated);
 }
 
+// Covers R11.
 #[test]
-fn r11_a_promise_confirms_a_lease_but_an_ended_one_is_not_revived() {
+fn a_promise_confirms_a_lease_but_an_ended_one_is_not_revived() {
     let mut fx = restore_with(&old_cluster(), aged(1));
     let a = fx.open("a");
     assert_eq!(fx.machine.unconfirmed(), (1, 0));
@@ -94,18 +97,22 @@ fn r11_a_promise_confirms_a_lease_but_an_ended_one_is_not_revived() {
     );
 }
 
+// Covers R11.
 #[test]
-fn r11_a_handover_does_not_shorten_what_a_restarted_partner_may_promise() {
+fn a_handover_does_not_shorten_what_a_restarted_partner_may_promise() {
     let old = old_cluster();
     let mut fx = restore_with(&old, aged(1));
     let acked_until = fx.lease(address(HELD)).acked_until;
+
     // `b` has loaded the restored lease. In the lost cluster, less of it is left.
-    let (a, b) = (fx.open("a"), fx.open("b"));
+    let a = fx.open("a");
+    let b = fx.open("b");
     let renewal = fx.update(UpdateKind::Promise, address(HELD), 1);
     let leases = vec![LeaseUpdate {
         ack_until: renewal.valid_until,
         ..renewal.clone()
     }];
+
     let mut batch = fx.batch(a);
     let part = Handover {
         cluster: old.machine.cluster_id(),
@@ -115,12 +122,14 @@ fn r11_a_handover_does_not_shorten_what_a_restarted_partner_may_promise() {
     };
     batch.handover = Some(Box::new(part));
     fx.send(batch);
+
     assert_ne!(
         confirmation(&fx),
         Restored,
         "the handover has replaced the record"
     );
     assert_eq!(fx.lease(address(HELD)).acked_until, acked_until);
+
     fx.report(
         b,
         LeaseUpdate {
@@ -132,8 +141,9 @@ fn r11_a_handover_does_not_shorten_what_a_restarted_partner_may_promise() {
     assert_eq!(fx.lease(address(HELD)).valid_until, acked_until);
 }
 
+// Covers R11.
 #[test]
-fn r11_a_disputed_lease_is_listed_once_and_blocks_its_address_for_the_wait() {
+fn a_disputed_lease_is_listed_once_and_blocks_its_address_for_the_wait() {
     let mut fx = restore_with(&old_cluster(), aged(1));
     let a = fx.open("a");
     for client in [1, 9, 9, 8] {

@@ -44,15 +44,15 @@ fn applied_versions_are_kept_with_author_time_and_note() {
     fx.apply(vec![with_note(with_lifetime(1200), 0, "longer")]);
     let refused = fx.apply(vec![with_note(with_lifetime(1300), 7, "refused")]);
     assert!(matches!(refused.outcomes[..], [Outcome::NetworkRefused(_)]));
+
     let versions: Vec<_> = fx.machine.versions().collect();
     assert_eq!(
         versions,
         [(1, v1::VersionNote::default()), (2, about("longer"))]
     );
-    let (first, second) = (
-        fx.machine.version(1).unwrap(),
-        fx.machine.version(2).unwrap(),
-    );
+
+    let first = fx.machine.version(1).unwrap();
+    let second = fx.machine.version(2).unwrap();
     assert_eq!(
         (
             first.pools[0].valid_lifetime_secs,
@@ -60,6 +60,7 @@ fn applied_versions_are_kept_with_author_time_and_note() {
         ),
         (600, 1200)
     );
+
     // Versions include the server DUID, so a rollback restores the one that clients know.
     let duid = fx.machine.network().unwrap().relationships[0]
         .server_duid
@@ -74,6 +75,7 @@ fn applied_versions_are_kept_with_author_time_and_note() {
         (1, 0, &duid)
     );
     assert_eq!(fx.machine.version(3), None);
+
     let again = Machine::from_rows(&mut fx.machine.rows()).unwrap();
     assert!(again.versions().eq(fx.machine.versions()) && again.version(1) == Some(first));
 }
@@ -190,8 +192,9 @@ fn oldest_sources_are_dropped_without_their_versions() {
     );
 }
 
+// Covers FO-907.
 #[test]
-fn fo_907_versions_survive_restore() {
+fn versions_survive_restore() {
     let mut old = Fixture::new();
     old.apply(vec![
         with_note(with_lifetime(1200), 0, "longer"),

@@ -6,8 +6,9 @@ use leasehold_proto::types::{Epoch, LogIndex};
 
 /// If a stale leader resumed the session, the frontend would forget acknowledgements from the new leader, which may
 /// also have opened the session.
+// Covers FO-905.
 #[test]
-fn fo_905_stale_leader_neither_resumes_nor_refuses_a_session_that_is_ahead() {
+fn stale_leader_neither_resumes_nor_refuses_a_session_that_is_ahead() {
     let mut w = World::new();
     let a = w.open(id(1), "fe-a");
     w.disconnect(id(1));
@@ -33,12 +34,16 @@ fn lookup_returns_only_leases_of_own_relationships() {
     let a = w.open(id(1), "fe-a");
     w.open(id(2), "fe-b");
     w.request_range(id(1), a, 1);
+
     let update = w.promise(3);
-    let (link, duid) = (update.binding.link, update.binding.duid.clone());
+    let link = update.binding.link;
+    let duid = update.binding.duid.clone();
     w.batch(id(1), a, 2, |batch| batch.updates.push(update));
     w.commit();
+
     w.open(id(3), "fe-c");
     w.take(id(2));
+
     let mut leases_for = |n| {
         w.send(
             id(n),

@@ -89,8 +89,9 @@ fn is_granted(w: &mut World, n: u64, epoch: Epoch, sequence: u64) -> bool {
     closed(w, n) == [false]
 }
 
+// Covers R11.
 #[test]
-fn r11_pools_of_another_cluster_are_held_until_the_override() {
+fn pools_of_another_cluster_are_held_until_the_override() {
     for session in [
         foreign(),
         PreviousSession {
@@ -122,8 +123,9 @@ fn r11_pools_of_another_cluster_are_held_until_the_override() {
     }
 }
 
+// Covers R11.
 #[test]
-fn r11_other_pools_keep_working() {
+fn other_pools_keep_working() {
     let mut w = World::new();
     let unconfigured = PreviousSession {
         network_version: 0,
@@ -148,8 +150,9 @@ fn r11_other_pools_keep_working() {
     assert!(is_granted(&mut w, 3, a, 1));
 }
 
+// Covers R11.
 #[test]
-fn r11_withdrawing_a_declaration_reopens_no_range_on_hold() {
+fn withdrawing_a_declaration_reopens_no_range_on_hold() {
     let mut w = World::new();
     let b = w.open(id(1), "fe-b");
     assert!(is_granted(&mut w, 1, b, 1));
@@ -164,8 +167,9 @@ fn r11_withdrawing_a_declaration_reopens_no_range_on_hold() {
     assert!(!closed(&mut w, 1).contains(&false));
 }
 
+// Covers R11.
 #[test]
-fn r11_late_evidence_takes_back_ranges_and_reservations() {
+fn late_evidence_takes_back_ranges_and_reservations() {
     let mut w = World::new();
     let reserve = |w: &mut World, n: u8| {
         let host = v1::Host {
@@ -200,9 +204,11 @@ fn r11_late_evidence_takes_back_ranges_and_reservations() {
     assert_eq!((closed(&mut w, 1), open(&w)), (vec![false], [true; 3]));
 }
 
+// Covers R11.
 #[test]
-fn r11_rollback_is_detected_after_the_log_has_grown_again() {
-    let (a, b) = (Epoch::new(1, 1), Epoch::new(1, 2));
+fn rollback_is_detected_after_the_log_has_grown_again() {
+    let a = Epoch::new(1, 1);
+    let b = Epoch::new(1, 2);
     for (session, is_lost) in [
         (
             PreviousSession {
@@ -250,6 +256,7 @@ fn r11_rollback_is_detected_after_the_log_has_grown_again() {
         for _ in 0..10 {
             w.apply(Vec::new());
         }
+
         let is_refused = resume(&mut w, 3, "fe-a", &session).is_some();
         assert_eq!(
             (is_refused, w.machine.is_rolled_back()),
@@ -259,10 +266,12 @@ fn r11_rollback_is_detected_after_the_log_has_grown_again() {
     }
 }
 
+// Covers R11.
 #[test]
-fn r11_rolled_back_store_serves_nobody_and_expires_nothing() {
+fn rolled_back_store_serves_nobody_and_expires_nothing() {
     let mut w = World::new();
-    let (a, b) = (w.open(id(1), "fe-a"), w.open(id(2), "fe-b"));
+    let a = w.open(id(1), "fe-a");
+    let b = w.open(id(2), "fe-b");
     w.request_range(id(2), b, 1);
     let update = w.promise(3);
     w.batch(id(2), b, 2, |batch| batch.updates.push(update));
@@ -298,8 +307,9 @@ fn r11_rolled_back_store_serves_nobody_and_expires_nothing() {
     );
 }
 
+// Covers R11.
 #[test]
-fn r11_new_process_waits_briefly_for_its_partner() {
+fn new_process_waits_briefly_for_its_partner() {
     let wait = ManagerSettings::default().survivor_wait;
     let waiting = || {
         let mut w = World::new();
@@ -326,8 +336,9 @@ fn r11_new_process_waits_briefly_for_its_partner() {
     );
 }
 
+// Covers R11.
 #[test]
-fn r11_a_frontend_of_the_replaced_cluster_waits_only_at_a_later_leader() {
+fn a_frontend_of_the_replaced_cluster_waits_only_at_a_later_leader() {
     let wait = ManagerSettings::default().survivor_wait;
     for is_first_leader in [true, false] {
         let mut w = World::new();
@@ -368,8 +379,9 @@ fn r11_a_frontend_of_the_replaced_cluster_waits_only_at_a_later_leader() {
     }
 }
 
+// Covers R11.
 #[test]
-fn r11_records_of_one_frontend_are_bounded() {
+fn records_of_one_frontend_are_bounded() {
     let mut w = World::new();
     for n in 10..30 {
         let session = PreviousSession {

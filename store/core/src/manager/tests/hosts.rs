@@ -39,7 +39,8 @@ fn hello_at(
     resume: Option<(Epoch, LogIndex)>,
 ) {
     let (resume_epoch, resume_index) = resume.unwrap_or_default();
-    let (frontend, loaded) = (name("fe-a"), resume.is_some());
+    let frontend = name("fe-a");
+    let loaded = resume.is_some();
     let hello = Hello {
         frontend,
         resume_epoch,
@@ -58,8 +59,9 @@ fn is_refused(w: &mut World, connection: u64) -> bool {
         && w.is_closed(id(connection))
 }
 
+// Covers R10.
 #[test]
-fn r10_load_sends_hosts_and_reservations_before_ranges() {
+fn load_sends_hosts_and_reservations_before_ranges() {
     let mut w = World::new();
     let a = w.open(id(1), "fe-a");
     w.request_range(id(1), a, 1);
@@ -87,8 +89,9 @@ fn r10_load_sends_hosts_and_reservations_before_ranges() {
     assert_eq!(chunks.take(5).collect::<Vec<_>>(), expected);
 }
 
+// Covers R10.
 #[test]
-fn r10_host_and_its_reservation_are_sent_on_request_during_a_load() {
+fn host_and_its_reservation_are_sent_on_request_during_a_load() {
     let mut w = World::new();
     put(&mut w, 1..=20);
     w.hello(id(1), "fe-a", None);
@@ -118,12 +121,14 @@ fn r10_host_and_its_reservation_are_sent_on_request_during_a_load() {
     assert!(w.take(id(1)).contains(&expected));
 }
 
+// Covers R10.
 #[test]
-fn r10_edits_between_load_chunks_are_not_missed() {
+fn edits_between_load_chunks_are_not_missed() {
     let mut w = World::new();
     put(&mut w, 11..=26);
     w.hello(id(1), "fe-a", None);
     w.commit();
+
     for n in 1..=6 {
         remove(&mut w, 10 + n);
         remove(&mut w, 27 - n);
@@ -131,6 +136,7 @@ fn r10_edits_between_load_chunks_are_not_missed() {
         w.tick();
     }
     w.tick_until_idle();
+
     let host_event = |event| {
         if let StoreEvent::Host(event) = event {
             Some(event)
@@ -143,7 +149,9 @@ fn r10_edits_between_load_chunks_are_not_missed() {
         FromStore::Entry(entry) => entry.events.into_iter().filter_map(host_event).collect(),
         _ => Vec::new(),
     });
-    let (mut hosts, mut reservations) = (BTreeMap::new(), BTreeMap::new());
+
+    let mut hosts = BTreeMap::new();
+    let mut reservations = BTreeMap::new();
     for event in events {
         match event {
             HostEvent::Host(host) => drop(hosts.insert(host.key.clone(), host)),
@@ -152,6 +160,7 @@ fn r10_edits_between_load_chunks_are_not_missed() {
             HostEvent::ReservationEnded(prefix) => drop(reservations.remove(&prefix)),
         }
     }
+
     assert_eq!((hosts.len(), reservations.len()), (16, 16));
     assert!(
         hosts
@@ -166,8 +175,9 @@ fn r10_edits_between_load_chunks_are_not_missed() {
     );
 }
 
+// Covers R10.
 #[test]
-fn r10_older_frontend_is_refused_while_hosts_exist_then_reloads() {
+fn older_frontend_is_refused_while_hosts_exist_then_reloads() {
     let mut w = World::new();
     legacy_hello(&mut w, 1, None);
     w.commit();
@@ -193,16 +203,18 @@ fn r10_older_frontend_is_refused_while_hosts_exist_then_reloads() {
     assert!(!welcome.resumed && !welcome.hosts_follow);
 }
 
+// Covers R10.
 #[test]
-fn r10_older_frontend_is_refused_if_first_host_races_with_open() {
+fn older_frontend_is_refused_if_first_host_races_with_open() {
     let mut w = World::new();
     legacy_hello(&mut w, 1, None);
     put(&mut w, [1]);
     assert!(is_refused(&mut w, 1));
 }
 
+// Covers R11.
 #[test]
-fn r11_an_older_frontend_serves_unconfirmed_records_only_if_it_hands_over() {
+fn an_older_frontend_serves_unconfirmed_records_only_if_it_hands_over() {
     for (version, expected) in [(None, true), (Some(1), false), (Some(2), true)] {
         let mut w = World::new();
         put(&mut w, [1]);

@@ -7,7 +7,9 @@ use leasehold_proto::types::Epoch;
 /// Sends an inquiry from `fe-b` without committing anything.
 fn inquire(w: &mut World, address: u8) -> Inquiry {
     let claimed = w.promise(address);
-    let (binding, prefix, pool) = (claimed.binding, claimed.prefix, claimed.pool);
+    let binding = claimed.binding;
+    let prefix = claimed.prefix;
+    let pool = claimed.pool;
     let inquiry = Inquiry {
         extra: None,
         binding,
@@ -31,14 +33,16 @@ fn received(w: &mut World, n: u64) -> Vec<FromStore> {
 /// Two serving partners; `fe-a` owns the first sixteen addresses.
 fn pair() -> (World, Epoch, Epoch) {
     let mut w = World::new();
-    let (a, b) = (w.open(id(1), "fe-a"), w.open(id(2), "fe-b"));
+    let a = w.open(id(1), "fe-a");
+    let b = w.open(id(2), "fe-b");
     w.request_range(id(1), a, 1);
     w.take(id(2));
     (w, a, b)
 }
 
+// Covers R7.
 #[test]
-fn r7_inquiry_goes_to_range_owner_and_denial_is_forwarded() {
+fn inquiry_goes_to_range_owner_and_denial_is_forwarded() {
     let (mut w, _, b) = pair();
     let inquiry = inquire(&mut w, 5);
     assert_eq!(received(&mut w, 1), [], "a later batch must commit first");
@@ -55,8 +59,9 @@ fn r7_inquiry_goes_to_range_owner_and_denial_is_forwarded() {
     assert_eq!(received(&mut w, 2), [FromStore::Denied(forwarded)]);
 }
 
+// Covers R7, FO-905.
 #[test]
-fn r7_fo_905_store_denies_only_after_confirming_leadership() {
+fn store_denies_only_after_confirming_leadership() {
     let (mut w, a, b) = pair();
     let earlier = w.promise(3);
     w.batch(id(2), b, 1, |_| {});
@@ -90,8 +95,9 @@ fn r7_fo_905_store_denies_only_after_confirming_leadership() {
     );
 }
 
+// Covers R7.
 #[test]
-fn r7_no_response_if_range_owner_is_unreachable() {
+fn no_response_if_range_owner_is_unreachable() {
     let (mut w, _, b) = pair();
     w.disconnect(id(1));
     inquire(&mut w, 5);

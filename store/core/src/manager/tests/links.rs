@@ -54,7 +54,8 @@ struct Pair {
 impl Pair {
     fn new() -> Self {
         let mut w = World::new();
-        let (a, b) = (w.open(id(1), "fe-a"), w.open(id(2), "fe-b"));
+        let a = w.open(id(1), "fe-a");
+        let b = w.open(id(2), "fe-b");
         let link = w.link();
         let mut pair = Self { w, a, b, link };
         for _ in 0..15 {
@@ -107,8 +108,9 @@ impl Pair {
     }
 }
 
+// Covers FO-206.
 #[test]
-fn fo_206_carrier_loss_marks_link_down_and_notifies_both_partners() {
+fn carrier_loss_marks_link_down_and_notifies_both_partners() {
     let mut p = Pair::new();
     p.carrier(1, true);
     p.carrier(1, false);
@@ -127,8 +129,9 @@ fn fo_206_carrier_loss_marks_link_down_and_notifies_both_partners() {
     );
 }
 
+// Covers FO-206.
 #[test]
-fn fo_206_link_recovers_after_hold_down() {
+fn link_recovers_after_hold_down() {
     let mut p = Pair::new();
     p.carrier(1, true);
     p.carrier(1, false);
@@ -141,8 +144,9 @@ fn fo_206_link_recovers_after_hold_down() {
     assert_eq!(downs(&updates(&mut p.w, id(2), "fe-a")), [false]);
 }
 
+// Covers FO-206.
 #[test]
-fn fo_206_hold_down_doubles_up_to_limit_and_resets_when_stable() {
+fn hold_down_doubles_up_to_limit_and_resets_when_stable() {
     let mut p = Pair::new();
     p.carrier(1, true);
     let mut holds = Vec::new();
@@ -193,8 +197,9 @@ fn link_is_up_while_any_interface_is_usable() {
     assert_eq!(p.reason("fe-b"), Some(LinkDownReason::NoCarrier));
 }
 
+// Covers FO-206.
 #[test]
-fn fo_206_deaf_frontend_is_marked_when_clients_go_unanswered() {
+fn deaf_frontend_is_marked_when_clients_go_unanswered() {
     let mut p = Pair::new();
     p.beat(None, Some((3, 1)));
     assert_eq!(p.reason("fe-a"), None, "one report may be a lost packet");
@@ -216,8 +221,9 @@ fn fo_206_deaf_frontend_is_marked_when_clients_go_unanswered() {
     assert_eq!(beats, 24, "the hold-down starts one heartbeat earlier");
 }
 
+// Covers FO-206.
 #[test]
-fn fo_206_renewals_ten_seconds_apart_reveal_deaf_frontend() {
+fn renewals_ten_seconds_apart_reveal_deaf_frontend() {
     let mut p = Pair::new();
     p.beat(None, Some((1, 1)));
     for _ in 0..49 {
@@ -228,8 +234,9 @@ fn fo_206_renewals_ten_seconds_apart_reveal_deaf_frontend() {
     assert_eq!(p.reason("fe-a"), Some(LinkDownReason::Deaf));
 }
 
+// Covers FO-206.
 #[test]
-fn fo_206_mute_frontend_is_marked_but_packet_loss_is_tolerated() {
+fn mute_frontend_is_marked_but_packet_loss_is_tolerated() {
     let mut p = Pair::new();
     for _ in 0..50 {
         // Packet loss causes one retransmission in ten messages.
@@ -257,14 +264,17 @@ fn fo_206_mute_frontend_is_marked_but_packet_loss_is_tolerated() {
 #[test]
 fn down_or_newly_connected_partner_is_not_suspected() {
     let mut w = World::new();
-    let (a, b) = (w.open(id(1), "fe-a"), w.open(id(2), "fe-b"));
+    let a = w.open(id(1), "fe-a");
+    let b = w.open(id(2), "fe-b");
     let link = w.link();
+
     for _ in 0..2 {
         w.advance(MS(200));
         w.heartbeat_with(id(2), b, |h| h.links.push(report(link, 2, 2)));
         w.heartbeat(id(1), a);
     }
     assert_eq!(w.hub.links().count(), 0, "too early to expect traffic");
+
     w.disconnect(id(1));
     for _ in 0..20 {
         w.advance(MS(200));
@@ -291,7 +301,7 @@ fn both_partners_can_be_marked_down_on_one_link() {
                 FromStore::Liveness(l) if l.frontend == name(of) => Some(l.links_down.len()),
                 _ => None,
             });
-            // The frontends then exclude neither partner; see their `fo_910_decision_table` test.
+            // The frontend's responder rule then excludes neither partner.
             assert_eq!(last, Some(1));
         }
     }
@@ -328,12 +338,14 @@ fn new_leader_presumes_links_up_until_next_heartbeat() {
 #[test]
 fn relay_lists_are_sent_to_both_partners_and_after_welcome() {
     let mut p = Pair::new();
-    let (a, b) = (p.a, p.b);
+    let a = p.a;
+    let b = p.b;
     let report_relays = |p: &mut Pair, relays: &[u128]| {
         p.w.advance(MS(200));
         p.w.heartbeat_with(id(1), a, |h| h.relays_seen = relays.to_vec());
         p.w.heartbeat(id(2), b);
     };
+
     for _ in 0..4 {
         report_relays(&mut p, &[9, 7]);
     }
@@ -342,6 +354,7 @@ fn relay_lists_are_sent_to_both_partners_and_after_welcome() {
         assert_eq!(told.len(), 1, "once: {told:?}");
         assert_eq!(told[0].relays_seen.as_deref(), Some([7, 9].as_slice()));
     }
+
     report_relays(&mut p, &[9]);
     let silent = updates(&mut p.w, id(2), "fe-a");
     assert_eq!(
@@ -349,6 +362,7 @@ fn relay_lists_are_sent_to_both_partners_and_after_welcome() {
         Some([9].as_slice()),
         "announced immediately"
     );
+
     p.w.disconnect(id(2));
     p.w.hello(id(5), "fe-b", None);
     p.w.commit();
@@ -361,15 +375,18 @@ fn relay_lists_are_sent_to_both_partners_and_after_welcome() {
 }
 
 /// In the opposite order, both partners would answer the messages that they had deferred for the new relay.
+// Covers FO-910.
 #[test]
-fn fo_910_partner_status_is_sent_before_own_status() {
+fn partner_status_is_sent_before_own_status() {
     let mut p = Pair::new();
-    let (a, b) = (p.a, p.b);
+    let a = p.a;
+    let b = p.b;
     for _ in 0..4 {
         p.w.advance(MS(200));
         p.w.heartbeat_with(id(1), a, |h| h.relays_seen = vec![7]);
         p.w.heartbeat_with(id(2), b, |h| h.relays_seen = vec![7]);
     }
+
     for (to, order) in [(id(1), ["fe-b", "fe-a"]), (id(2), ["fe-a", "fe-b"])] {
         let messages = p.w.take(to);
         let updates = messages.iter().filter_map(|message| match message {
@@ -382,8 +399,9 @@ fn fo_910_partner_status_is_sent_before_own_status() {
     }
 }
 
+// Covers FO-708.
 #[test]
-fn fo_708_links_are_down_while_frontend_does_not_report_leases() {
+fn links_are_down_while_frontend_does_not_report_leases() {
     let mut p = Pair::new();
     let a = p.a;
     let beat = |p: &mut Pair, dirty: u64| {
@@ -409,10 +427,12 @@ fn fo_708_links_are_down_while_frontend_does_not_report_leases() {
     assert_eq!(p.reason("fe-a"), None);
 }
 
+// Covers FO-708.
 #[test]
-fn fo_708_a_store_that_does_not_commit_is_not_held_against_the_frontend() {
+fn a_store_that_does_not_commit_is_not_held_against_the_frontend() {
     let mut p = Pair::new();
-    let (a, b) = (p.a, p.b);
+    let a = p.a;
+    let b = p.b;
     p.w.batch(id(1), a, 1, |_| {});
     for _ in 0..100 {
         p.w.advance(MS(200));
@@ -437,13 +457,16 @@ proptest! {
 
     /// An hour of random heartbeats. In the worst case there are six marks (5 + 10 + 20 + 40 + 80 + 160 s), then ten
     /// minutes without a mark, and so on: 24 in all. One more comes from an interface that has just started.
+    // Covers FO-206.
     #[test]
-    fn fo_206_flapping_reports_cannot_flap_the_marks(
+    fn flapping_reports_cannot_flap_the_marks(
         seed in prop::collection::vec((any::<bool>(), 0u64..30, 0u64..30, 0u64..30, 0u64..200), 20..200),
     ) {
         let mut p = Pair::new();
         let mut beats = 0;
-        let (mut flips, mut was_down) = (0, false);
+        let mut flips = 0;
+        let mut was_down = false;
+
         for (carrier, received, partner_received, unanswered, quiet) in seed.iter().cycle() {
             p.carrier(1, *carrier);
             p.beat(Some((*received, 0)), Some((*partner_received, *unanswered)));
@@ -458,6 +481,7 @@ proptest! {
                 break;
             }
         }
+
         prop_assert!(flips <= 25, "{flips} marks in an hour");
     }
 }

@@ -36,15 +36,18 @@ fn silent_frontend_is_down_after_a_second_until_next_heartbeat() {
 fn simultaneous_silence_extends_timeout_by_a_second() {
     for is_back in [true, false] {
         let mut w = World::new();
-        let (a, b) = (w.open(id(1), "fe-a"), w.open(id(2), "fe-b"));
+        let a = w.open(id(1), "fe-a");
+        let b = w.open(id(2), "fe-b");
         w.heartbeat(id(2), b);
         w.advance(MS(30));
         w.heartbeat(id(1), a);
         w.take(id(1));
+
         for _ in 0..16 {
             w.advance(MS(100));
         }
         assert!(liveness_of(&w.take(id(1)), "fe-b").is_empty());
+
         if is_back {
             w.heartbeat(id(1), a);
             w.advance(MS(200));
@@ -115,13 +118,16 @@ fn frontend_disconnecting_as_quorum_returns_stays_live() {
         [(5000, 50, true), (5000, 600, false), (1000, 50, false)]
     {
         let mut w = World::new();
-        let (a, b) = (w.open(id(1), "fe-a"), w.open(id(2), "fe-b"));
+        let a = w.open(id(1), "fe-a");
+        let b = w.open(id(2), "fe-b");
+
         w.batch(id(2), b, 1, |_| {});
         for _ in 0..waited_ms / 200 {
             w.advance(MS(200));
             w.heartbeat(id(1), a);
             w.heartbeat(id(2), b);
         }
+
         w.commit();
         w.advance(MS(leaves_after_ms));
         w.disconnect(id(2));
@@ -199,8 +205,9 @@ fn clean_stop_marks_frontend_down_permanently() {
     assert!(!is_live(&w, "fe-a") && is_live(&w, "fe-b"));
 }
 
+// Covers R6.
 #[test]
-fn r6_superseded_session_does_not_affect_liveness() {
+fn superseded_session_does_not_affect_liveness() {
     let mut w = World::new();
     let old = w.open(id(1), "fe-a");
     w.open(id(2), "fe-a");
@@ -234,7 +241,10 @@ fn new_partners_receive_each_others_status() {
 fn stopping_frontend_gets_grace_period_to_commit_leases() {
     let mut w = World::new();
     let a = w.open(id(1), "fe-a");
-    w.heartbeat_with(id(1), a, |h| (h.serving, h.dirty_leases) = (false, 1));
+    w.heartbeat_with(id(1), a, |h| {
+        h.serving = false;
+        h.dirty_leases = 1;
+    });
     assert!(is_live(&w, "fe-a"));
     w.advance(MS(250));
     assert!(is_live(&w, "fe-a"), "its commit may be slow");

@@ -33,8 +33,9 @@ fn a_session_is_opened_and_loads() {
     );
 }
 
+// Covers FO-908.
 #[test]
-fn fo_908_partners_get_the_same_server_duid() {
+fn partners_get_the_same_server_duid() {
     let mut w = World::new();
     w.hello(id(1), "fe-a", None);
     w.hello(id(2), "fe-b", None);
@@ -47,12 +48,15 @@ fn fo_908_partners_get_the_same_server_duid() {
     assert_eq!(duid(1), duid(2));
 }
 
+// Covers FO-908.
 #[test]
-fn fo_908_a_lease_of_one_partner_reaches_the_other_and_a_new_session() {
+fn a_lease_of_one_partner_reaches_the_other_and_a_new_session() {
     let mut w = World::new();
-    let (a, b) = (w.open(id(1), "fe-a"), w.open(id(2), "fe-b"));
+    let a = w.open(id(1), "fe-a");
+    let b = w.open(id(2), "fe-b");
     w.request_range(id(1), a, 1);
     w.take(id(2));
+
     let update = w.promise(3);
     w.batch(id(1), a, 2, |batch| batch.updates.push(update));
     let index = w.commit();
@@ -62,10 +66,12 @@ fn fo_908_a_lease_of_one_partner_reaches_the_other_and_a_new_session() {
     assert!(
         matches!(&received[0].events[..], [StoreEvent::Lease(l)] if l.prefix == World::address(3))
     );
+
     // The sender gets only the outcome of its batch, since it knows the lease.
     let events = events(&w.take(id(1)));
     assert!(matches!(&events[..], [StoreEvent::Batch(b)] if b.sequence.0 == 2 && b.extended));
     assert_ne!(a, b);
+
     w.disconnect(id(2));
     w.hello(id(3), "fe-b", None);
     w.commit();
@@ -78,8 +84,9 @@ fn fo_908_a_lease_of_one_partner_reaches_the_other_and_a_new_session() {
     assert_eq!(leases.sum::<usize>(), 1);
 }
 
+// Covers FO-909.
 #[test]
-fn fo_909_resent_batch_is_applied_once() {
+fn resent_batch_is_applied_once() {
     let mut w = World::new();
     let a = w.open(id(1), "fe-a");
     w.request_range(id(1), a, 1);
@@ -107,8 +114,9 @@ fn fo_909_resent_batch_is_applied_once() {
     assert_eq!(w.machine.lease(World::address(3)).unwrap().version, version);
 }
 
+// Covers FO-909.
 #[test]
-fn fo_909_unknown_outcome_closes_connection_and_batch_is_resent() {
+fn unknown_outcome_closes_connection_and_batch_is_resent() {
     let mut w = World::new();
     let a = w.open(id(1), "fe-a");
     w.request_range(id(1), a, 1);
@@ -124,8 +132,9 @@ fn fo_909_unknown_outcome_closes_connection_and_batch_is_resent() {
     assert_eq!(acked_batches(&w.take(id(2))), [2]);
 }
 
+// Covers R6.
 #[test]
-fn r6_newer_session_supersedes_and_notifies_the_old_one() {
+fn newer_session_supersedes_and_notifies_the_old_one() {
     let mut w = World::new();
     let old = w.open(id(1), "fe-a");
     let range = w.request_range(id(1), old, 1);
@@ -154,8 +163,9 @@ fn r6_newer_session_supersedes_and_notifies_the_old_one() {
     );
 }
 
+// Covers R6.
 #[test]
-fn r6_superseded_session_is_notified_on_reconnect() {
+fn superseded_session_is_notified_on_reconnect() {
     let mut w = World::new();
     let old = w.open(id(1), "fe-a");
     let position = w.machine.applied();
@@ -237,8 +247,9 @@ fn unknown_and_foreign_sessions_are_refused() {
     assert!(!w.is_closed(id(1)));
 }
 
+// Covers FO-905.
 #[test]
-fn fo_905_follower_redirects_to_leader() {
+fn follower_redirects_to_leader() {
     let mut w = World::new();
     w.open(id(1), "fe-a");
     w.hub.become_follower(Some("s2:7000".into()));
@@ -304,17 +315,21 @@ fn a_session_that_never_loaded_cannot_resume_its_stream() {
     assert!(!welcome.resumed && welcome.epoch == a);
 }
 
+// Covers R6.
 #[test]
-fn r6_evicted_session_receives_no_further_acknowledgements() {
+fn evicted_session_receives_no_further_acknowledgements() {
     let mut w = World::new();
-    let (old, b) = (w.open(id(1), "fe-a"), w.open(id(2), "fe-b"));
+    let old = w.open(id(1), "fe-a");
+    let b = w.open(id(2), "fe-b");
     w.request_range(id(2), b, 1);
     w.request_range(id(1), old, 1);
     let new = w.open(id(3), "fe-a");
+
     let mut last_read = 0;
     for hour in 0..62 {
         w.advance(Duration::from_secs(3600));
-        let (b_conn, old_conn) = (id(10 + 2 * hour), id(11 + 2 * hour));
+        let b_conn = id(10 + 2 * hour);
+        let old_conn = id(11 + 2 * hour);
         w.hello(b_conn, "fe-b", Some((b, w.machine.applied())));
         w.hello(old_conn, "fe-a", Some((old, w.machine.applied())));
         let update = w.promise(3);
@@ -323,6 +338,7 @@ fn r6_evicted_session_receives_no_further_acknowledgements() {
             w.batch(id(3), new, hour + 1, |batch| batch.closing = hour == 60);
         }
         w.commit();
+
         let received = w.take(old_conn);
         if events(&received)
             .iter()
@@ -338,14 +354,16 @@ fn r6_evicted_session_receives_no_further_acknowledgements() {
             assert_eq!(refusal(&received), Some(reason), "hour {hour}");
         }
     }
+
     assert!(
         (24..27).contains(&last_read),
         "autonomy and MCLT are 25 hours: {last_read}"
     );
 }
 
+// Covers R6.
 #[test]
-fn r6_immediately_deleted_session_still_receives_last_entry() {
+fn immediately_deleted_session_still_receives_last_entry() {
     let mut w = World::new();
     let old = w.open(id(1), "fe-a");
     w.open(id(2), "fe-a");

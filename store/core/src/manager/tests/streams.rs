@@ -155,8 +155,9 @@ fn a_load_with_many_ranges_waits_for_its_reader() {
     );
 }
 
+// Covers FO-909.
 #[test]
-fn fo_909_a_session_resumes_from_the_history_chunk_by_chunk() {
+fn a_session_resumes_from_the_history_chunk_by_chunk() {
     let mut w = World::new();
     let a = with_leases(&mut w, 1);
     let b = w.open(id(2), "fe-b");
@@ -238,8 +239,9 @@ fn resume_starts_from_old_configuration_and_streams_the_new_one() {
     assert!(matches!(&entries[0].events[..], [StoreEvent::Network(n)] if n.version == 2));
 }
 
+// Covers FO-909.
 #[test]
-fn fo_909_session_resumes_after_leader_change() {
+fn session_resumes_after_leader_change() {
     let mut w = World::new();
     let a = with_leases(&mut w, 3);
     let position = w.machine.applied();

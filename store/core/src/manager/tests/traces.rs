@@ -74,10 +74,9 @@ fn trace_start_and_end_reach_current_and_later_frontends() {
 fn events_are_filtered_by_trace_and_labelled_by_connection() {
     let mut w = World::new();
     w.open(id(1), "fe-a");
-    let (one, two) = (
-        w.hub.start_trace(client(1)).unwrap(),
-        w.hub.start_trace(client(2)).unwrap(),
-    );
+    let one = w.hub.start_trace(client(1)).unwrap();
+    let two = w.hub.start_trace(client(2)).unwrap();
+
     let active = vec![one.0, two.0, 99];
     let first = TraceReport {
         in_force: active.clone(),
@@ -92,6 +91,7 @@ fn events_are_filtered_by_trace_and_labelled_by_connection() {
         ]
     );
     assert_eq!(report(&mut w, 1, first.clone()), [], "reported once");
+
     let events = vec![event(&[one.0, 99]), event(&[99]), event(&[])];
     let output = report(
         &mut w,
@@ -112,6 +112,7 @@ fn events_are_filtered_by_trace_and_labelled_by_connection() {
             TraceOutput::Dropped(two, fe_a(), 5)
         ]
     );
+
     let deduplicated = report(
         &mut w,
         1,
@@ -124,6 +125,7 @@ fn events_are_filtered_by_trace_and_labelled_by_connection() {
         panic!("{deduplicated:?}")
     };
     assert_eq!(once.traces, [one.0], "trace ids are deduplicated");
+
     let many = vec![event(&[one.0]); 300];
     let output = report(
         &mut w,
@@ -136,6 +138,7 @@ fn events_are_filtered_by_trace_and_labelled_by_connection() {
     );
     assert_eq!(output.len(), 257);
     assert_eq!(output.last(), Some(&TraceOutput::Dropped(one, fe_a(), 44)));
+
     // After reconnecting, the frontend is reported as listening again.
     w.disconnect(id(1));
     w.open(id(2), "fe-a");

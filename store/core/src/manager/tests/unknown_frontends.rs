@@ -17,8 +17,9 @@ fn refusal(messages: &[FromStore]) -> Option<String> {
     })
 }
 
+// Covers FO-301.
 #[test]
-fn fo_301_unknown_frontend_is_refused_until_configured() {
+fn unknown_frontend_is_refused_until_configured() {
     let mut w = World::new();
     w.hello(id(1), "fe-x", None);
     w.commit();
@@ -31,8 +32,9 @@ fn fo_301_unknown_frontend_is_refused_until_configured() {
     w.open(id(2), "fe-x");
 }
 
+// Covers FO-301.
 #[test]
-fn fo_301_first_configuration_is_sent_only_to_listed_frontends() {
+fn first_configuration_is_sent_only_to_listed_frontends() {
     let mut w = World::unconfigured();
     for (n, name) in [(1, "fe-a"), (2, "fe-x")] {
         w.hello(id(n), name, None);
@@ -50,8 +52,9 @@ fn fo_301_first_configuration_is_sent_only_to_listed_frontends() {
     assert!(received.iter().any(|m| matches!(m, FromStore::Entry(_))) && !w.is_closed(id(1)));
 }
 
+// Covers R4.
 #[test]
-fn r4_removed_frontend_is_refused_after_reporting_its_leases() {
+fn removed_frontend_is_refused_after_reporting_its_leases() {
     let mut w = World::new();
     let b = w.open(id(2), "fe-b");
     w.request_range(id(2), b, 1);

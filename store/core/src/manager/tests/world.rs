@@ -276,7 +276,10 @@ impl World {
     }
 
     pub(super) fn heartbeat_not_serving(&mut self, id: ConnectionId, epoch: Epoch) {
-        self.heartbeat_with(id, epoch, |h| (h.serving, h.dirty_leases) = (false, 0));
+        self.heartbeat_with(id, epoch, |h| {
+            h.serving = false;
+            h.dirty_leases = 0;
+        });
     }
 
     /// Sends a serving frontend's heartbeat, modified by `change`.

@@ -81,9 +81,11 @@ impl Random {
 
 #[test]
 fn agrees_with_a_plain_map() {
-    let (mut random, mut map) = (Random(1), LeaseMap::default());
+    let mut random = Random(1);
+    let mut map = LeaseMap::default();
     let mut model = BTreeMap::<Prefix, (Arc<Lease>, ClusterTime)>::new();
-    let (mut shared, mut copies) = (Vec::new(), LeaseCopies::default());
+    let mut shared = Vec::new();
+    let mut copies = LeaseCopies::default();
     for step in 0..2400 {
         if step % 700 == 0 {
             map = LeaseMap::default();
@@ -91,8 +93,10 @@ fn agrees_with_a_plain_map() {
             map.finish_loading();
             map.schedule_all(model.values().map(|(_, deadline)| *deadline).collect());
         }
-        let (lease, other) = (Arc::new(random.lease()), random.prefix());
-        let (prefix, binding) = (lease.prefix, &lease.binding);
+        let lease = Arc::new(random.lease());
+        let other = random.prefix();
+        let prefix = lease.prefix;
+        let binding = &lease.binding;
         let now = ClusterTime::from_millis(random.next() % 40);
         let deadline = random.pick(&[now, now, ClusterTime::NEVER]);
         let selected = random.pick(&[prefix, other]);

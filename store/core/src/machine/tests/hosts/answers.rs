@@ -36,7 +36,9 @@ fn an_answer_takes_nothing_from_another_host_or_answer() {
         answer("b", 4, OUTSIDE + 4),
         answer("c", 5, OUTSIDE + 4),
     ];
-    let (added, refused) = (HostChange::Added, HostChange::Refused);
+
+    let added = HostChange::Added;
+    let refused = HostChange::Refused;
     assert_eq!(
         change(&mut fx, &["local"], answers),
         [refused, refused, added, refused]

@@ -9,8 +9,9 @@ use leasehold_proto::lease::{LeaseUpdate, UpdateKind};
 use leasehold_proto::types::Prefix;
 use leasehold_proto::v1::{self, HostChange};
 
+// Covers R10.
 #[test]
-fn r10_a_host_that_clashes_is_refused_with_the_name_of_the_other() {
+fn a_host_that_clashes_is_refused_with_the_name_of_the_other() {
     let (mut fx, ..) = serving(host("printer", 1, OUTSIDE));
     fx.configure(&v1::Network {
         hosts: vec![host("camera", 2, INSIDE)],
@@ -64,8 +65,9 @@ fn r10_a_host_that_clashes_is_refused_with_the_name_of_the_other() {
     );
 }
 
+// Covers R10.
 #[test]
-fn r10_swapping_file_hosts_waits_and_leaves_store_hosts_alone() {
+fn swapping_file_hosts_waits_and_leaves_store_hosts_alone() {
     let (mut fx, a, b) = serving(host("printer", 1, OUTSIDE));
     let file = |x, y| v1::Network {
         hosts: vec![host("x", 2, x), host("y", 3, y)],
@@ -87,8 +89,9 @@ fn r10_swapping_file_hosts_waits_and_leaves_store_hosts_alone() {
     );
 }
 
+// Covers R10.
 #[test]
-fn r10_fixed_prefix_may_not_cover_a_link() {
+fn fixed_prefix_may_not_cover_a_link() {
     let prefix = |text: &str| vec![text.parse::<Prefix>().unwrap().into()];
     let router = |text| v1::Host {
         fixed: prefix(text),
@@ -119,8 +122,9 @@ fn r10_fixed_prefix_may_not_cover_a_link() {
     );
 }
 
+// Covers R10.
 #[test]
-fn r10_resized_prefix_is_immediately_available_only_to_its_client() {
+fn resized_prefix_is_immediately_available_only_to_its_client() {
     let [small, large]: [Prefix; 2] =
         ["fd00:1::/56", "fd00:1::/48"].map(|text| text.parse().unwrap());
     let link = network().links[0].name.clone();
@@ -148,8 +152,9 @@ fn r10_resized_prefix_is_immediately_available_only_to_its_client() {
     assert_eq!(fx.obstacles(small), ["lease 607600", "fd00:1::/48 707600"]);
 }
 
+// Covers PD-08.
 #[test]
-fn pd_08_fixed_prefix_with_exclusion_needs_pool_length_and_may_cover_uplink() {
+fn fixed_prefix_with_exclusion_needs_pool_length_and_may_cover_uplink() {
     let prefix = |text: &str| text.parse::<Prefix>().unwrap();
     let mut wire = network();
     wire.links[0].prefixes.push(prefix("fd00:1::/64").into());
@@ -181,8 +186,9 @@ fn pd_08_fixed_prefix_with_exclusion_needs_pool_length_and_may_cover_uplink() {
     assert_eq!(fx.put(router("fd00:1::/56")), Ok(HostChange::Added));
 }
 
+// Covers R10.
 #[test]
-fn r10_each_hardware_address_belongs_to_one_host_and_removing_one_waits() {
+fn each_hardware_address_belongs_to_one_host_and_removing_one_waits() {
     let by_mac = |name, macs: &[u8], at| {
         let mut all: Vec<_> = macs.iter().map(|last| vec![0, 1, *last]).collect();
         v1::Host {

@@ -11,24 +11,27 @@ use leasehold_proto::types::Prefix;
 use leasehold_proto::v1;
 use leasehold_proto::v1::ImportChange::{Fixed, Known, PerhapsFixed, Refused, Taken, Withdrawn};
 
+// Covers R10.
 #[test]
-fn r10_an_imported_lease_keeps_other_clients_off_a_port() {
+fn an_imported_lease_keeps_other_clients_off_a_port() {
     let (mut fx, a, _) = serving(port("flat", OUTSIDE));
     assert_eq!(import(&mut fx, lease(OUTSIDE, 1, 100), false), PerhapsFixed);
     fx.report_now(a, Adopt, OUTSIDE, 2);
     assert_eq!(fx.access(OUTSIDE), Some(Only(duid(1))));
 }
 
+// Covers R10.
 #[test]
-fn r10_import_needs_replace_if_a_promise_may_be_unreported() {
+fn import_needs_replace_if_a_promise_may_be_unreported() {
     let (mut fx, _, _) = claimed_by_another();
     assert_eq!(import(&mut fx, lease(OUTSIDE, 3, 100), false), Refused);
     assert_eq!(import(&mut fx, lease(OUTSIDE, 3, 100), true), PerhapsFixed);
     assert_eq!(fx.access(OUTSIDE), Some(Only(duid(3))));
 }
 
+// Covers R10.
 #[test]
-fn r10_a_renewal_at_the_other_server_outlasts_a_removed_host() {
+fn a_renewal_at_the_other_server_outlasts_a_removed_host() {
     let mut fx = Fixture::new();
     fx.put(host("h", 1, INSIDE)).unwrap();
     assert_eq!(import(&mut fx, lease(INSIDE, 1, 50), false), Fixed);
@@ -39,8 +42,9 @@ fn r10_a_renewal_at_the_other_server_outlasts_a_removed_host() {
     assert!(fx.machine.reservation(address(INSIDE)).is_some());
 }
 
+// Covers R2.
 #[test]
-fn r2_an_import_never_shortens_a_fixed_lease() {
+fn an_import_never_shortens_a_fixed_lease() {
     let (mut fx, a, _) = serving(host("h", 1, INSIDE));
     fx.report_now(a, Promise, INSIDE, 1);
     let promised = fx.reserved(INSIDE).lease.as_ref().unwrap().valid_until;
@@ -49,8 +53,9 @@ fn r2_an_import_never_shortens_a_fixed_lease() {
     assert_eq!(fx.lease(address(INSIDE)).valid_until, promised);
 }
 
+// Covers R2.
 #[test]
-fn r2_a_fixed_lease_keeps_the_longest_of_its_imported_lifetimes() {
+fn a_fixed_lease_keeps_the_longest_of_its_imported_lifetimes() {
     let (mut fx, _, _) = serving(host("h", 1, INSIDE));
 
     for secs in [100, 500, 200] {
@@ -63,8 +68,9 @@ fn r2_a_fixed_lease_keeps_the_longest_of_its_imported_lifetimes() {
     assert_eq!(fx.obstacles(address(INSIDE))[0], "lease 507500");
 }
 
+// Covers R2.
 #[test]
-fn r2_importing_part_of_a_fixed_lease_does_not_free_the_rest() {
+fn importing_part_of_a_fixed_lease_does_not_free_the_rest() {
     let [whole, half]: [Prefix; 2] =
         ["2001:db8:100::/55", "2001:db8:100::/56"].map(|text| text.parse().unwrap());
     let delegation = |prefix: Prefix| v1::ImportedLease {
@@ -109,8 +115,9 @@ fn delegated(prefix: Prefix, client: u8, left_secs: u32) -> v1::ImportedLease {
     }
 }
 
+// Covers R10.
 #[test]
-fn r10_a_lease_without_a_host_follows_the_other_server_until_it_expires() {
+fn a_lease_without_a_host_follows_the_other_server_until_it_expires() {
     let prefix: Prefix = "2001:db8:aa00::/56".parse().unwrap();
     assert_eq!(
         import(&mut site_with_lookup(""), delegated(prefix, 1, 100), false),
@@ -150,8 +157,9 @@ fn r10_a_lease_without_a_host_follows_the_other_server_until_it_expires() {
     assert!(fx.machine.reservation(prefix).is_none());
 }
 
+// Covers R10.
 #[test]
-fn r10_a_lease_without_a_host_outlasts_a_conflict_about_a_part_of_it() {
+fn a_lease_without_a_host_outlasts_a_conflict_about_a_part_of_it() {
     let [whole, half]: [Prefix; 2] =
         ["2001:db8:100::/55", "2001:db8:100:100::/56"].map(|text| text.parse().unwrap());
     let mut fx = site_with_lookup("aaa");

@@ -17,8 +17,9 @@ fn with_owner() -> (Fixture, Epoch) {
     (fx, a)
 }
 
+// Covers R10.
 #[test]
-fn r10_a_reservation_waits_only_for_the_owner_of_its_range() {
+fn a_reservation_waits_only_for_the_owner_of_its_range() {
     let (mut fx, a) = with_owner();
     for (name, client, at) in [
         ("owned", 1, INSIDE),
@@ -40,8 +41,9 @@ fn r10_a_reservation_waits_only_for_the_owner_of_its_range() {
     );
 }
 
+// Covers R10.
 #[test]
-fn r10_reservation_waits_for_silent_owners_full_expiry_even_after_shrink() {
+fn reservation_waits_for_silent_owners_full_expiry_even_after_shrink() {
     for last in [0x1f, 0x11] {
         let (mut fx, _) = with_owner();
         fx.configure(&ending_at(last));
@@ -51,8 +53,9 @@ fn r10_reservation_waits_for_silent_owners_full_expiry_even_after_shrink() {
     }
 }
 
+// Covers R10.
 #[test]
-fn r10_late_reported_lease_blocks_reservation_until_freed() {
+fn late_reported_lease_blocks_reservation_until_freed() {
     let (mut fx, a) = with_owner();
     fx.put(host("printer", 1, INSIDE)).unwrap();
     fx.promise(a, address(INSIDE), 2).unwrap();
@@ -67,8 +70,9 @@ fn r10_late_reported_lease_blocks_reservation_until_freed() {
     assert_eq!(fx.access(INSIDE), Some(Open));
 }
 
+// Covers R10.
 #[test]
-fn r10_a_client_does_not_wait_for_itself() {
+fn a_client_does_not_wait_for_itself() {
     let (mut fx, a) = with_owner();
     fx.promise(a, address(INSIDE), 1).unwrap();
     fx.put(host("printer", 1, INSIDE)).unwrap();
@@ -90,8 +94,9 @@ fn r10_a_client_does_not_wait_for_itself() {
     assert_eq!(fx.access(INSIDE), Some(Open));
 }
 
+// Covers R10.
 #[test]
-fn r10_another_host_waits_for_the_longest_promise() {
+fn another_host_waits_for_the_longest_promise() {
     let (mut fx, a, b) = serving(host("printer", 1, OUTSIDE));
     let early = fx.fixed(Promise, OUTSIDE, 1);
     fx.wait(10);
@@ -109,8 +114,9 @@ fn r10_another_host_waits_for_the_longest_promise() {
     );
 }
 
+// Covers R10.
 #[test]
-fn r10_the_end_waits_for_autonomy_and_lifetime_of_a_session_that_does_not_acknowledge() {
+fn the_end_waits_for_autonomy_and_lifetime_of_a_session_that_does_not_acknowledge() {
     let (mut fx, a, b) = serving(host("printer", 1, OUTSIDE));
     fx.remove_host("printer").unwrap();
     fx.acknowledge(a);
@@ -123,8 +129,9 @@ fn r10_the_end_waits_for_autonomy_and_lifetime_of_a_session_that_does_not_acknow
     assert_eq!(fx.changes_at(OUTSIDE, 907_900), None);
 }
 
+// Covers R10.
 #[test]
-fn r10_session_superseded_before_reservation_does_not_block_it() {
+fn session_superseded_before_reservation_does_not_block_it() {
     let (mut fx, _) = with_owner();
     fx.open("a");
     fx.put(host("printer", 1, OUTSIDE)).unwrap();
@@ -132,8 +139,9 @@ fn r10_session_superseded_before_reservation_does_not_block_it() {
     assert_eq!(fx.access(OUTSIDE), None);
 }
 
+// Covers R10.
 #[test]
-fn r10_a_prefix_waits_for_an_overlapping_one_that_ends() {
+fn a_prefix_waits_for_an_overlapping_one_that_ends() {
     let [wide, narrow] =
         ["2001:db9::/56", "2001:db9:0:10::/60"].map(|text| text.parse::<Prefix>().unwrap());
     let router = |client, prefix: Prefix| v1::Host {
@@ -156,10 +164,13 @@ fn r10_a_prefix_waits_for_an_overlapping_one_that_ends() {
     }
 }
 
+// Covers R10.
 #[test]
-fn r10_a_release_counts_only_for_its_client_and_if_no_partner_has_promised_since() {
+fn a_release_counts_only_for_its_client_and_if_no_partner_has_promised_since() {
     let (mut fx, a, b) = serving(host("printer", 1, OUTSIDE));
-    let (promise, release) = (fx.fixed(Promise, OUTSIDE, 1), fx.fixed(Release, OUTSIDE, 1));
+    let promise = fx.fixed(Promise, OUTSIDE, 1);
+    let release = fx.fixed(Release, OUTSIDE, 1);
+
     fx.report_now(b, Promise, OUTSIDE, 1);
     let renewed = fx.report_fixed(a, promise.clone());
     assert!(
@@ -168,11 +179,13 @@ fn r10_a_release_counts_only_for_its_client_and_if_no_partner_has_promised_since
             .iter()
             .any(|e| matches!(e.event, StoreEvent::Host(_)))
     );
+
     fx.report_fixed(a, release);
     fx.report_now(a, Release, OUTSIDE, 2);
     assert_eq!(fx.fixed_state(OUTSIDE), LeaseState::Active);
     fx.report_now(a, Release, OUTSIDE, 1);
     assert_eq!(fx.fixed_state(OUTSIDE), LeaseState::Released);
+
     // A late promise undoes the release, and a Decline does not shorten the wait.
     fx.remove_host("printer").unwrap();
     fx.report_fixed(b, promise);
@@ -183,8 +196,9 @@ fn r10_a_release_counts_only_for_its_client_and_if_no_partner_has_promised_since
     assert_eq!(fx.access(OUTSIDE), None);
 }
 
+// Covers R10.
 #[test]
-fn r10_override_skips_lease_and_terminated_sessions_but_not_active_ones() {
+fn override_skips_lease_and_terminated_sessions_but_not_active_ones() {
     let (mut fx, a, b) = serving(host("printer", 1, OUTSIDE));
     fx.report_now(b, Promise, OUTSIDE, 1);
     fx.open("b");
@@ -200,8 +214,9 @@ fn r10_override_skips_lease_and_terminated_sessions_but_not_active_ones() {
 }
 
 /// The range owner may have reassigned the address without reporting it.
+// Covers R10.
 #[test]
-fn r10_a_former_fixed_lease_is_not_adopted() {
+fn a_former_fixed_lease_is_not_adopted() {
     for (ranges_before, ranges_after) in [(2, 0), (0, 2)] {
         let (mut fx, a, b) = serving(host("printer", 1, INSIDE));
         (0..ranges_before).for_each(|_| drop(fx.grant(a, 1)));
@@ -223,8 +238,9 @@ fn r10_a_former_fixed_lease_is_not_adopted() {
     }
 }
 
+// Covers R10.
 #[test]
-fn r10_cancelled_reservation_waits_only_for_replaced_lease() {
+fn cancelled_reservation_waits_only_for_replaced_lease() {
     let (mut fx, a) = with_owner();
     fx.promise(a, address(INSIDE), 2).unwrap();
     for (next_client, access) in [(3, None), (2, Some(Nobody))] {
@@ -238,8 +254,9 @@ fn r10_cancelled_reservation_waits_only_for_replaced_lease() {
     assert_eq!(fx.changes_at(INSIDE, 67_060), None);
 }
 
+// Covers R10.
 #[test]
-fn r10_release_does_not_end_promise_to_hosts_other_duid() {
+fn release_does_not_end_promise_to_hosts_other_duid() {
     let (mut fx, a, _) = serving(host("printer", 1, OUTSIDE));
     fx.report_now(a, Promise, OUTSIDE, 1);
     for (secs, state) in [(0, LeaseState::Active), (700, LeaseState::Released)] {
@@ -253,8 +270,9 @@ fn r10_release_does_not_end_promise_to_hosts_other_duid() {
     }
 }
 
+// Covers R10.
 #[test]
-fn r10_the_end_waits_for_a_session_that_was_superseded_during_an_earlier_wait() {
+fn the_end_waits_for_a_session_that_was_superseded_during_an_earlier_wait() {
     let (mut fx, a, b) = serving(host("printer", 1, OUTSIDE));
     fx.report_now(a, Promise, OUTSIDE, 1);
     let on_port = v1::Host {
@@ -275,8 +293,9 @@ fn r10_the_end_waits_for_a_session_that_was_superseded_during_an_earlier_wait() 
     assert_eq!(fx.obstacles(address(OUTSIDE)), ["b 907900"]);
 }
 
+// Covers R10.
 #[test]
-fn r10_the_end_waits_for_a_frontend_until_it_knows_that_it_has_left_the_link() {
+fn the_end_waits_for_a_frontend_until_it_knows_that_it_has_left_the_link() {
     for (has_acknowledged, expected) in [(false, &["b 907900"][..]), (true, &[])] {
         let (mut fx, a, b) = serving(host("printer", 1, OUTSIDE));
         let mut without_b = network();

@@ -93,8 +93,9 @@ fn holder(fx: &Fixture, at: u16) -> Option<Duid> {
     Some(holder.binding.duid.clone())
 }
 
+// Covers R10.
 #[test]
-fn r10_another_lines_claim_does_not_interrupt_a_valid_lease() {
+fn another_lines_claim_does_not_interrupt_a_valid_lease() {
     let (mut fx, _, b) = leased(port("p1", OUTSIDE));
 
     STRANGER.report(&mut fx, b, Adopt);
@@ -106,8 +107,9 @@ fn r10_another_lines_claim_does_not_interrupt_a_valid_lease() {
     );
 }
 
+// Covers R10.
 #[test]
-fn r10_a_released_reservation_opens_only_to_the_line_that_claimed_it() {
+fn a_released_reservation_opens_only_to_the_line_that_claimed_it() {
     let (mut fx, a, b) = leased(port("p1", OUTSIDE));
     FIRST.report(&mut fx, a, Release);
 
@@ -121,8 +123,9 @@ fn r10_a_released_reservation_opens_only_to_the_line_that_claimed_it() {
 }
 
 /// That line may have an unreported fixed lease.
+// Covers R10.
 #[test]
-fn r10_a_reservation_stays_with_the_line_that_could_use_it_during_its_wait() {
+fn a_reservation_stays_with_the_line_that_could_use_it_during_its_wait() {
     let by_pseudo_duid = |duid: &[u8]| v1::Host {
         duid: duid.to_vec(),
         ..host("line", 0, INSIDE)
@@ -151,8 +154,9 @@ fn r10_a_reservation_stays_with_the_line_that_could_use_it_during_its_wait() {
     }
 }
 
+// Covers R10.
 #[test]
-fn r10_a_reservation_stays_with_its_client_if_lines_are_introduced_during_its_wait() {
+fn a_reservation_stays_with_its_client_if_lines_are_introduced_during_its_wait() {
     for is_reported in [false, true] {
         let (mut fx, a) = with_pool_lease();
         fx.put(port("p1", INSIDE)).unwrap();
@@ -171,8 +175,9 @@ fn r10_a_reservation_stays_with_its_client_if_lines_are_introduced_during_its_wa
     }
 }
 
+// Covers R10.
 #[test]
-fn r10_a_waiting_reservation_follows_the_newest_router_on_its_line() {
+fn a_waiting_reservation_follows_the_newest_router_on_its_line() {
     let (mut fx, _, b) = leased(port("p1", OUTSIDE));
     let unreported = REPLACEMENT.update(&fx, Promise);
     fx.put(host("p1", FIRST.client, OUTSIDE)).unwrap();
@@ -183,8 +188,9 @@ fn r10_a_waiting_reservation_follows_the_newest_router_on_its_line() {
     assert_eq!(holder(&fx, OUTSIDE), Some(duid(REPLACEMENT.client)));
 }
 
+// Covers R10.
 #[test]
-fn r10_a_release_does_not_end_a_late_reported_promise_to_an_earlier_router() {
+fn a_release_does_not_end_a_late_reported_promise_to_an_earlier_router() {
     let (mut fx, a, b) = leased(port("p1", OUTSIDE));
     FIRST.report(&mut fx, a, Release);
     let unreported = FIRST.update(&fx, Promise);
@@ -246,8 +252,9 @@ fn freeing_a_fixed_lease_ends_its_assignment_in_the_history() {
     assert_eq!(fx.take_changes(), [ChangeKind::Leased, ChangeKind::Ended]);
 }
 
+// Covers R8.
 #[test]
-fn r8_a_promise_to_another_line_conflicts_only_with_an_unseen_active_lease() {
+fn a_promise_to_another_line_conflicts_only_with_an_unseen_active_lease() {
     let conflicts_after = |prepare: fn(&mut Fixture, Epoch, Epoch)| {
         let (mut fx, a, b) = leased(port("p1", OUTSIDE));
         prepare(&mut fx, a, b);
@@ -265,8 +272,9 @@ fn r8_a_promise_to_another_line_conflicts_only_with_an_unseen_active_lease() {
     );
 }
 
+// Covers R8.
 #[test]
-fn r8_two_duids_of_one_machine_are_not_a_conflict() {
+fn two_duids_of_one_machine_are_not_a_conflict() {
     let (mut fx, _, b) = leased(host("laptop", 1, OUTSIDE));
 
     STRANGER.report(&mut fx, b, Promise);
@@ -274,8 +282,9 @@ fn r8_two_duids_of_one_machine_are_not_a_conflict() {
     assert_eq!(fx.machine.conflicts().count(), 0);
 }
 
+// Covers R8.
 #[test]
-fn r8_a_late_promise_to_a_former_host_is_a_conflict_after_a_wrong_override() {
+fn a_late_promise_to_a_former_host_is_a_conflict_after_a_wrong_override() {
     let (mut fx, a, b) = leased(host("printer", FIRST.client, OUTSIDE));
     let unreported = FIRST.update(&fx, Promise);
     fx.open("b");
@@ -289,8 +298,9 @@ fn r8_a_late_promise_to_a_former_host_is_a_conflict_after_a_wrong_override() {
     assert_eq!(fx.machine.counters().conflicts_two_clients, 1);
 }
 
+// Covers R10.
 #[test]
-fn r10_a_released_pool_lease_opens_its_reservation_only_if_an_earlier_router_may_use_it() {
+fn a_released_pool_lease_opens_its_reservation_only_if_an_earlier_router_may_use_it() {
     for (last, expected) in [
         (FIRST, Nobody),
         (REPLACEMENT, Only(duid(REPLACEMENT.client))),
@@ -312,8 +322,9 @@ fn r10_a_released_pool_lease_opens_its_reservation_only_if_an_earlier_router_may
 }
 
 /// Routers on different lines may have the same DUID and IAID.
+// Covers R10.
 #[test]
-fn r10_a_claim_by_the_same_binding_removes_an_expired_lease_since_format_6() {
+fn a_claim_by_the_same_binding_removes_an_expired_lease_since_format_6() {
     for (format, is_removed) in [(5, false), (6, true)] {
         let (mut fx, a, _) = leased(host("router", FIRST.client, OUTSIDE));
         fx.advance_with(a, 660);

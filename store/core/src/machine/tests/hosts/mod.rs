@@ -29,7 +29,8 @@ fn duid(client: u8) -> Duid {
 }
 
 fn host(name: &str, client: u8, at: u16) -> v1::Host {
-    let (duid, fixed) = (duid(client).as_bytes().to_vec(), vec![address(at).into()]);
+    let duid = duid(client).as_bytes().to_vec();
+    let fixed = vec![address(at).into()];
     v1::Host {
         name: name.into(),
         duid,
@@ -49,7 +50,8 @@ fn port(name: &str, at: u16) -> v1::Host {
 /// Two sessions that have acknowledged this host.
 fn serving(host: v1::Host) -> (Fixture, Epoch, Epoch) {
     let mut fx = Fixture::new();
-    let (a, b) = (fx.open("a"), fx.open("b"));
+    let a = fx.open("a");
+    let b = fx.open("b");
     fx.put(host).unwrap();
     fx.acknowledge_all([a, b]);
     (fx, a, b)
@@ -141,7 +143,8 @@ impl Fixture {
 
     /// Asserts that work is due at `ms` and that the access does not change earlier. Returns the new access.
     fn changes_at(&mut self, at: u16, ms: u64) -> Option<Access> {
-        let (before, remaining_ms) = (self.access(at), ms - 1 - self.now().as_millis());
+        let before = self.access(at);
+        let remaining_ms = ms - 1 - self.now().as_millis();
         (0..remaining_ms % 1000).for_each(|_| self.tick());
         self.advance(remaining_ms / 1000);
         self.tick();

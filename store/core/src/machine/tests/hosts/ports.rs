@@ -28,8 +28,9 @@ pub(super) fn claimed_by_another() -> (Fixture, Epoch, LeaseUpdate) {
     (fx, b, unreported)
 }
 
+// Covers R10.
 #[test]
-fn r10_a_port_goes_to_the_next_client_when_all_have_acknowledged() {
+fn a_port_goes_to_the_next_client_when_all_have_acknowledged() {
     let (mut fx, b, _) = claimed_by_another();
     fx.report_now(b, Adopt, OUTSIDE, 3);
     fx.acknowledge(b);
@@ -39,16 +40,18 @@ fn r10_a_port_goes_to_the_next_client_when_all_have_acknowledged() {
     );
 }
 
+// Covers R10.
 #[test]
-fn r10_next_client_of_port_waits_for_late_promise() {
+fn next_client_of_port_waits_for_late_promise() {
     let (mut fx, b, unreported) = claimed_by_another();
     fx.report_fixed(b, unreported);
     fx.acknowledge(b);
     assert_eq!(fx.changes_at(OUTSIDE, 607_600), Some(Only(duid(2))));
 }
 
+// Covers R10.
 #[test]
-fn r10_the_first_client_of_a_port_claims_it_back() {
+fn the_first_client_of_a_port_claims_it_back() {
     let (mut fx, b, _) = claimed_by_another();
     fx.report_now(b, Adopt, OUTSIDE, 1);
     fx.acknowledge(b);
@@ -62,8 +65,9 @@ fn the_history_has_the_fixed_leases_of_a_port_and_no_claims() {
     assert_eq!(claimed_by_another().0.take_changes(), [Leased, Released]);
 }
 
+// Covers R10.
 #[test]
-fn r10_a_replacement_router_waits_visibly_and_one_override_suffices_after_a_crash() {
+fn a_replacement_router_waits_visibly_and_one_override_suffices_after_a_crash() {
     let (mut fx, a, _) = serving(port("flat", OUTSIDE));
     fx.report_now(a, Adopt, OUTSIDE, 1);
     for _ in 0..2 {
@@ -82,8 +86,9 @@ fn r10_a_replacement_router_waits_visibly_and_one_override_suffices_after_a_cras
     assert_eq!(fx.access(OUTSIDE), Some(Only(duid(2))));
 }
 
+// Covers R10.
 #[test]
-fn r10_another_interfaces_claim_removes_only_an_expired_lease() {
+fn another_interfaces_claim_removes_only_an_expired_lease() {
     let (mut fx, a, _) = serving(host("laptop", 1, OUTSIDE));
     fx.report_now(a, Promise, OUTSIDE, 1);
     fx.report_now(a, Adopt, OUTSIDE, 2);
@@ -104,7 +109,8 @@ fn r10_another_interfaces_claim_removes_only_an_expired_lease() {
 fn format_3_records_neither_interfaces_nor_contenders() {
     for format in [3, 4] {
         let (mut fx, a, _) = serving(host("laptop", 1, OUTSIDE));
-        let (mut batch, extra) = (fx.batch(a), LeaseExtra::with_interface(None, 7));
+        let mut batch = fx.batch(a);
+        let extra = LeaseExtra::with_interface(None, 7);
         batch.fixed = vec![
             LeaseUpdate {
                 extra,
@@ -112,6 +118,7 @@ fn format_3_records_neither_interfaces_nor_contenders() {
             },
             fx.fixed(Adopt, OUTSIDE, 2),
         ];
+
         fx.apply_as(format, vec![Command::Session(batch.into())]);
         let has_interface = fx.reserved(OUTSIDE).lease.as_ref().unwrap().extra.is_some();
         assert_eq!(

@@ -23,10 +23,12 @@ fn by_suffix(name: &str, client: u8, suffix: &str) -> v1::Host {
 
 /// A link with these prefixes, and one pool of /56 prefixes.
 pub(super) fn site(on_link: &[&str], block: &str) -> v1::Network {
-    let (mut wire, block) = (network(), prefix(block));
+    let mut wire = network();
+    let block = prefix(block);
     wire.links[0].prefixes = on_link.iter().map(|text| prefix(text).into()).collect();
     let pool = &mut wire.pools[0];
-    (pool.kind, pool.length_bits) = (v1::IaKind::Pd.into(), 56);
+    pool.kind = v1::IaKind::Pd.into();
+    pool.length_bits = 56;
     [pool.first, pool.last] =
         [block.bits(), block.last_bits() >> 72 << 72].map(|bits| bits.to_be_bytes().to_vec());
     fill_defaults(&mut wire);
@@ -44,8 +46,9 @@ fn reserved(fx: &Fixture, name: &str) -> Vec<String> {
         .collect()
 }
 
+// Covers R10.
 #[test]
-fn r10_suffixes_follow_the_link_and_old_addresses_wait_for_their_leases() {
+fn suffixes_follow_the_link_and_old_addresses_wait_for_their_leases() {
     let (mut fx, a, b) = serving(host("printer", 1, OUTSIDE));
     fx.report_now(a, Promise, OUTSIDE, 1);
     let hosts = vec![by_suffix("dns", 2, "::53")];
@@ -76,9 +79,11 @@ fn r10_suffixes_follow_the_link_and_old_addresses_wait_for_their_leases() {
     assert_eq!(fx.put(listed), Ok(HostChange::Unchanged));
 }
 
+// Covers R10.
 #[test]
-fn r10_a_subnet_follows_its_pool_unless_it_would_not_fit_or_overlap() {
-    let (mut fx, site) = (Fixture::new(), |block| site(&["2001:db8:1::/64"], block));
+fn a_subnet_follows_its_pool_unless_it_would_not_fit_or_overlap() {
+    let mut fx = Fixture::new();
+    let site = |block| site(&["2001:db8:1::/64"], block);
     fx.configure(&site("2001:db9::/48"));
     fx.put(by_suffix("router", 1, "0:0:0:f700::/56")).unwrap();
     fx.put(v1::Host {
@@ -86,6 +91,7 @@ fn r10_a_subnet_follows_its_pool_unless_it_would_not_fit_or_overlap() {
         ..host("other", 2, 0)
     })
     .unwrap();
+
     for (block, reason) in [
         ("2001:dba::/48", "for both host"),
         ("2001:db9::/52", "does not fit"),
@@ -95,6 +101,7 @@ fn r10_a_subnet_follows_its_pool_unless_it_would_not_fit_or_overlap() {
             matches!(&outcomes[0], Outcome::NetworkRefused(why) if format!("{why:?}").contains(reason))
         );
     }
+
     let auto = Some(v1::Auto {
         frontends: vec!["a".into(), "b".into()],
         ..Default::default()
@@ -109,13 +116,15 @@ fn r10_a_subnet_follows_its_pool_unless_it_would_not_fit_or_overlap() {
 
 #[test]
 fn an_inserted_pool_reports_the_hosts_that_it_moves_and_a_class_pool_moves_none() {
-    let (mut fx, site) = (Fixture::new(), |block| site(&["2001:db8:1::/64"], block));
+    let mut fx = Fixture::new();
+    let site = |block| site(&["2001:db8:1::/64"], block);
     let mut wire = v1::Network {
         hosts: vec![by_suffix("file", 2, "0:0:0:800::/56")],
         ..site("2001:db9::/48")
     };
     fx.configure(&wire);
     fx.put(by_suffix("stored", 1, "0:0:0:700::/56")).unwrap();
+
     wire.pools.insert(
         0,
         v1::Pool {
@@ -124,6 +133,7 @@ fn an_inserted_pool_reports_the_hosts_that_it_moves_and_a_class_pool_moves_none(
         },
     );
     wire.relationships[0].pools.push("new".into());
+
     let moved: Vec<_> = fx
         .machine
         .renumbered_hosts(&fx.machine.concrete(&wire))
@@ -134,6 +144,7 @@ fn an_inserted_pool_reports_the_hosts_that_it_moves_and_a_class_pool_moves_none(
         moved,
         ["2001:dba:0:700::/56", "2001:dba:0:800::/56"].map(prefix)
     );
+
     wire.classes.push(Default::default());
     wire.classes[0].name = "gold".into();
     wire.pools[0].classes.push("gold".into());

@@ -26,8 +26,9 @@ fn a_rename_leaves_the_reservation_alone() {
     assert!(machine.host_named("old").is_none() && machine.host_named("new").is_some());
 }
 
+// Covers R10.
 #[test]
-fn r10_an_exchanged_address_waits_for_its_former_client() {
+fn an_exchanged_address_waits_for_its_former_client() {
     let (mut fx, a, b) = serving(host("one", 1, OUTSIDE));
     fx.put(host("two", 2, 5)).unwrap();
     fx.report_now(a, Promise, OUTSIDE, 1);

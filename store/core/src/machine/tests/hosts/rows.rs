@@ -8,8 +8,9 @@ use leasehold_model::host::Access::{Nobody, Only, Open};
 use leasehold_proto::types::ClusterId;
 use leasehold_proto::v1;
 
+// Covers R10.
 #[test]
-fn r10_restarted_node_ends_wait_at_the_same_time() {
+fn restarted_node_ends_wait_at_the_same_time() {
     let (fx, ..) = claimed_by_another();
     let mut nodes = [fx.restarted(), fx];
     for node in &mut nodes {
@@ -18,8 +19,9 @@ fn r10_restarted_node_ends_wait_at_the_same_time() {
     assert!(nodes[0].machine.rows().eq(nodes[1].machine.rows()));
 }
 
+// Covers R10.
 #[test]
-fn r10_many_reservations_end_in_steps_and_a_restart_between_them_changes_nothing() {
+fn many_reservations_end_in_steps_and_a_restart_between_them_changes_nothing() {
     let (mut fx, a, b) = serving(host("printer", 1, 5));
     let numbered = |n: u16| v1::Host {
         interface_id: n.to_be_bytes().into(),
@@ -58,8 +60,9 @@ fn r10_many_reservations_end_in_steps_and_a_restart_between_them_changes_nothing
     }
 }
 
+// Covers R10.
 #[test]
-fn r10_restore_keeps_reservations_and_defers_changes_until_promises_run_out() {
+fn restore_keeps_reservations_and_defers_changes_until_promises_run_out() {
     let (mut old, ..) = serving(v1::Host {
         valid_lifetime_secs: 9700,
         ..host("printer", 1, OUTSIDE)

@@ -18,8 +18,9 @@ fn leased(host: v1::Host) -> Fixture {
     fx
 }
 
+// Covers R11.
 #[test]
-fn r11_a_reservation_is_unconfirmed_until_the_wait_ends_unless_the_operator_vouches_for_it() {
+fn a_reservation_is_unconfirmed_until_the_wait_ends_unless_the_operator_vouches_for_it() {
     let printer = || host("printer", 1, OUTSIDE);
     let same_network = || RestoreOptions {
         same_network: true,
@@ -48,8 +49,9 @@ fn r11_a_reservation_is_unconfirmed_until_the_wait_ends_unless_the_operator_vouc
     }
 }
 
+// Covers R11.
 #[test]
-fn r11_a_renewal_confirms_a_reservation_and_another_clients_claim_disputes_it() {
+fn a_renewal_confirms_a_reservation_and_another_clients_claim_disputes_it() {
     for (kind, client, expected, conflicts) in [(Promise, 1, Confirmed, 0), (Adopt, 2, Disputed, 1)]
     {
         let mut fx = restore_with(&leased(port("flat", OUTSIDE)), aged(1));
@@ -72,8 +74,9 @@ fn r11_a_renewal_confirms_a_reservation_and_another_clients_claim_disputes_it() 
     }
 }
 
+// Covers R11.
 #[test]
-fn r11_reserving_an_unconfirmed_lease_does_not_give_it_back() {
+fn reserving_an_unconfirmed_lease_does_not_give_it_back() {
     let mut old = Fixture::new();
     let a = old.open("a");
     old.grant(a, 1);
@@ -83,8 +86,9 @@ fn r11_reserving_an_unconfirmed_lease_does_not_give_it_back() {
     assert_eq!(fx.access(INSIDE), Some(Access::Nobody));
 }
 
+// Covers R11.
 #[test]
-fn r11_a_later_override_has_the_effect_that_it_would_have_had_in_the_restore() {
+fn a_later_override_has_the_effect_that_it_would_have_had_in_the_restore() {
     for (same_network, trust_renewals) in [(true, false), (false, true), (true, true)] {
         for old in [
             leased(host("printer", 1, OUTSIDE)),
@@ -125,8 +129,9 @@ fn r11_a_later_override_has_the_effect_that_it_would_have_had_in_the_restore() {
     );
 }
 
+// Covers R11.
 #[test]
-fn r11_a_pool_waits_for_the_lifetime_of_a_reservation_in_it_and_for_no_other() {
+fn a_pool_waits_for_the_lifetime_of_a_reservation_in_it_and_for_no_other() {
     for (at, waits_longer) in [(INSIDE, true), (OUTSIDE, false)] {
         let mut old = Fixture::new();
         old.put(v1::Host {
@@ -141,8 +146,9 @@ fn r11_a_pool_waits_for_the_lifetime_of_a_reservation_in_it_and_for_no_other() {
     }
 }
 
+// Covers R11.
 #[test]
-fn r11_opening_a_pool_confirms_only_its_own_reservations() {
+fn opening_a_pool_confirms_only_its_own_reservations() {
     let mut old = Fixture::new();
     old.put(host("inside", 1, INSIDE)).unwrap();
     old.put(host("outside", 2, OUTSIDE)).unwrap();
