@@ -45,7 +45,8 @@ fn main() -> Result<(), Box<dyn Error>> {
         let found = fields
             .find(|found| found.name() == field)
             .ok_or("a field of KEPT_ENCODED does not exist")?;
-        (found.r#type, found.type_name) = (Some(TYPE_BYTES), None);
+        found.r#type = Some(TYPE_BYTES);
+        found.type_name = None;
     }
     let encoded = KEPT_ENCODED.map(|(message, field)| format!(".leasehold.v1.{message}.{field}"));
     prost_build::Config::new()

@@ -289,8 +289,9 @@ mod tests {
 
     /// The example of RFC 8156 §4.4.1: MCLT is one hour, the desired lifetime three days, and T1 half of the lifetime
     /// granted.
+    // Covers FO-408.
     #[test]
-    fn fo_408_worked_vector() {
+    fn lifetimes_match_the_example_in_the_rfc() {
         let d = desired(3 * 86_400, 3600);
         let first = promise(at(0), ClusterTime::ZERO, d);
         assert_eq!(first.valid, Lifetime::from_wire(3600));
@@ -300,8 +301,9 @@ mod tests {
         assert_eq!(second.ack_until, at(HOUR / 2 + 36 * HOUR + 72 * HOUR));
     }
 
+    // Covers FO-403.
     #[test]
-    fn fo_403_lifetime_never_exceeds_acked_until_plus_mclt() {
+    fn lifetime_never_exceeds_acked_until_plus_mclt() {
         for now in [0, HOUR, 100 * HOUR] {
             for acked in [0, HOUR / 2, 50 * HOUR, 200 * HOUR] {
                 let p = promise(at(now), at(acked), desired(86_400, 600));
@@ -311,8 +313,9 @@ mod tests {
         }
     }
 
+    // Covers FO-407.
     #[test]
-    fn fo_407_preferred_follows_the_granted_valid_lifetime() {
+    fn preferred_follows_the_granted_valid_lifetime() {
         let p = promise(at(0), ClusterTime::ZERO, desired(86_400, 600));
         assert_eq!(p.preferred, Lifetime::from_wire(600));
         assert_eq!(
@@ -321,8 +324,9 @@ mod tests {
         );
     }
 
+    // Covers FO-409.
     #[test]
-    fn fo_409_a_frozen_acknowledgement_shrinks_the_lifetime_toward_mclt() {
+    fn a_frozen_acknowledgement_shrinks_the_lifetime_toward_mclt() {
         let acked = at(10 * HOUR);
         let mut last = u32::MAX;
         for now in 0..12 {
@@ -333,8 +337,9 @@ mod tests {
         assert_eq!(last, 3600);
     }
 
+    // Covers FO-410.
     #[test]
-    fn fo_410_infinity_only_after_infinity_was_acknowledged() {
+    fn infinity_only_after_infinity_was_acknowledged() {
         let d = DesiredLifetimes {
             preferred: Lifetime::INFINITE,
             valid: Lifetime::INFINITE,
@@ -355,8 +360,9 @@ mod tests {
         );
     }
 
+    // Covers SV-209.
     #[test]
-    fn sv_209_t1_not_above_t2_nor_t2_above_preferred() {
+    fn t1_not_above_t2_nor_t2_above_preferred() {
         for (t1_permille, t2_permille) in [(500, 800), (1, 1), (1000, 1000), (333, 334)] {
             let timers = Timers {
                 t1_permille,
@@ -370,8 +376,9 @@ mod tests {
     }
 
     /// For any T1, a renewal at T1 receives the full desired lifetime.
+    // Covers FO-405.
     #[test]
-    fn fo_405_ack_until_follows_configured_t1() {
+    fn ack_until_follows_configured_t1() {
         for t1_permille in [100, 500, 900, 1000] {
             let timers = Timers {
                 t1_permille,
@@ -400,8 +407,9 @@ mod tests {
         }
     }
 
+    // Covers FO-508.
     #[test]
-    fn fo_508_full_expiry_includes_autonomy_promise_and_margin() {
+    fn full_expiry_includes_autonomy_promise_and_margin() {
         let timing = Timing::default();
         let day = Duration::from_secs(86_400);
         let hour = Duration::from_secs(3600);

@@ -194,12 +194,14 @@ mod tests {
         ClusterTime::from_millis(ms)
     }
 
+    // Covers SV-405.
     #[test]
-    fn sv_405_replay_values_increase_across_commands_and_keys() {
+    fn replay_values_increase_across_commands_and_keys() {
         let now = at(5_000_000);
         // The first key comes from a frontend that is half an hour ahead, the second from one that is half an hour
         // behind.
-        let (ahead, behind) = (at(5_000_000 + 1_800_000), at(5_000_000 - 1_800_000));
+        let ahead = at(5_000_000 + 1_800_000);
+        let behind = at(5_000_000 - 1_800_000);
         let before = replay_for_key(1, 6, ahead);
         let command = replay_for_command(1, 7, now);
         let after = replay_for_key(1, 7, behind);
@@ -214,14 +216,16 @@ mod tests {
         assert!(replay_for_key(1, 7, at(5_000_001)) > replay_for_key(1, 7, now));
     }
 
+    // Covers SV-405.
     #[test]
-    fn sv_405_replay_values_increase_after_restore() {
+    fn replay_values_increase_after_restore() {
         let last = replay_for_key(1, u64::MAX, ClusterTime::NEVER);
         assert!(replay_for_command(2, 1, at(0)) > last && replay_for_key(2, 0, at(0)) > last);
     }
 
+    // Covers SEC-07.
     #[test]
-    fn sec_07_the_secret_is_not_shown() {
+    fn the_secret_is_not_shown() {
         let shown = format!("{:?}", ReconfigureSecret::new([0xab; 32]));
         assert!(
             !shown.to_lowercase().contains("ab, ab") && !shown.contains("171"),

@@ -74,8 +74,9 @@ impl fmt::Debug for v1::RaftSnapshotRow {
 mod tests {
     use super::*;
 
+    // Covers SEC-07.
     #[test]
-    fn sec_07_no_generated_type_shows_the_secret() {
+    fn no_generated_type_shows_the_secret() {
         let bytes = vec![0xab; 32];
         let secret = || {
             Some(v1::ReconfigureSecret {

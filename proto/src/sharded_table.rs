@@ -149,7 +149,9 @@ mod tests {
     #[test]
     fn agrees_with_an_ordered_map() {
         let rehash = |entry: &(u32, u32)| hash(entry.0);
-        let (mut table, mut model) = (ShardedTable::default(), BTreeMap::new());
+        let mut table = ShardedTable::default();
+        let mut model = BTreeMap::new();
+
         for step in 0..100_000_u32 {
             let key = (step.wrapping_mul(0x9e37_79b9) >> 9) % 10_000;
             let matches = |entry: &(u32, u32)| entry.0 == key;
@@ -175,6 +177,7 @@ mod tests {
             }
             assert_eq!(table.len(), model.len());
         }
+
         assert!(
             table
                 .shards

@@ -202,8 +202,10 @@ mod tests {
 
     #[test]
     fn behaves_like_an_ordered_map() {
-        let (mut table, mut map) = (SortedTable::default(), BTreeMap::new());
+        let mut table = SortedTable::default();
+        let mut map = BTreeMap::new();
         let mut random = 1u32;
+
         for step in 0..30_000u32 {
             random = random.wrapping_mul(1_664_525).wrapping_add(1_013_904_223);
             // Phases of ascending, descending and random keys. Later phases mostly remove.
@@ -236,6 +238,7 @@ mod tests {
                 );
             }
         }
+
         assert!(table.iter().copied().eq(map));
     }
 

@@ -158,7 +158,8 @@ mod tests {
     #[test]
     fn interrupted_move_is_completed_once_and_keeps_the_history() {
         let dir = tempfile::tempdir().unwrap();
-        let (plans, limits) = (Plans::new(dir.path()), DiskLimits::default());
+        let plans = Plans::new(dir.path());
+        let limits = DiskLimits::default();
         let plan = Some(RecoveryPlan {
             cluster_id: 7,
             ..Default::default()
@@ -172,12 +173,14 @@ mod tests {
         for name in ["replaced.tmp/log", "state-1", "history"] {
             fs::create_dir_all(dir.path().join(name)).unwrap();
         }
+
         assert_eq!(plans.activate(&limits).unwrap(), plan);
         fs::create_dir(dir.path().join("state-1")).unwrap();
         assert_eq!(plans.activate(&limits).unwrap(), plan);
         for name in ["replaced-1/log", "replaced-1/state-1", "history", "state-1"] {
             assert!(dir.path().join(name).exists(), "{name}");
         }
+
         plans.finish().unwrap();
         assert_eq!(plans.activate(&limits).unwrap(), None);
     }

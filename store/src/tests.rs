@@ -125,13 +125,16 @@ async fn a_burst_of_large_admin_commands_is_spread_over_entries() {
     let node = RaftNode::start(raft, connector, Arc::new(TimedLock::new(replica())))
         .await
         .unwrap();
-    let ((commands, waiting), (sender, mut leading)) = (mpsc::channel(48), watch::channel(false));
+
+    let (commands, waiting) = mpsc::channel(48);
+    let (sender, mut leading) = watch::channel(false);
     let leader =
         tokio::spawn(Leader::new(node.clone(), &config, Arc::default(), waiting, sender).run());
     tokio::time::timeout(Duration::from_secs(60), leading.wait_for(|leads| *leads))
         .await
         .unwrap()
         .unwrap();
+
     let writes = || node.disk().writes.counts.iter().sum::<u64>();
     let writes_before = writes();
     // Together they exceed the largest entry that Raft accepts.
@@ -147,8 +150,10 @@ async fn a_burst_of_large_admin_commands_is_spread_over_entries() {
             .unwrap()
             .unwrap_or_else(|error| panic!("{error}: {:?}", node.disk()));
     }
+
     // Raft may append the four entries in flight together. Larger writes could make the disk count as hung.
     assert!(writes() - writes_before >= 48 / 4, "{:?}", node.disk());
+
     leader.abort();
     node.shutdown().await;
 }
@@ -203,10 +208,12 @@ async fn entry_in_a_newer_format_stops_the_node_and_is_not_applied() {
     node.shutdown().await;
 }
 
+// Covers FO-907.
 #[tokio::test]
-async fn fo_907_unusable_export_fails_startup_or_stops_the_node() {
+async fn unusable_export_fails_startup_or_stops_the_node() {
     let dir = tempfile::tempdir().unwrap();
-    let (data_dir, file) = (dir.path().join("data"), dir.path().join("export"));
+    let data_dir = dir.path().join("data");
+    let file = dir.path().join("export");
     let config = StoreConfig {
         restore: Some(RestoreFrom {
             file: file.clone(),

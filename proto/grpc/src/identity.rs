@@ -440,8 +440,9 @@ mod tests {
         );
     }
 
+    // Covers FO-301.
     #[test]
-    fn fo_301_wrong_role_is_refused_with_reason() {
+    fn wrong_role_is_refused_with_reason() {
         let admin = request(Some(authenticated(Role::Admin, "eve")));
         assert_eq!(caller(&admin).unwrap().name(), "eve");
         assert!(require_role(&admin, &[Role::Admin, Role::Viewer]).is_ok());

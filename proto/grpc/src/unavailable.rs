@@ -81,7 +81,8 @@ mod tests {
 
     #[test]
     fn the_code_takes_precedence_over_the_text() {
-        let (election, unknown) = (ELECTION_PREFIXES[0], OUTCOME_UNKNOWN_PHRASES[0]);
+        let election = ELECTION_PREFIXES[0];
+        let unknown = OUTCOME_UNKNOWN_PHRASES[0];
         for (reason, text, other) in [
             (Unavailable::Election, election, unknown),
             (Unavailable::OutcomeUnknown, unknown, election),

@@ -441,7 +441,8 @@ mod tests {
 
     #[test]
     fn an_expression_needs_all_the_options_that_it_uses() {
-        let (node, port) = ((37, &b"0000olt"[..]), (18, &b"p1"[..]));
+        let node = (37, &b"0000olt"[..]);
+        let port = (18, &b"p1"[..]);
         let both = "relay6[0].option[37].hex + '/' + relay6[0].option[18].hex";
         assert_eq!(
             *line(both, &[(1, &[node, port])]).unwrap().value,

@@ -378,8 +378,9 @@ mod tests {
         assert_eq!(g.last_bits(), bits("2001:db8:0:ffff:ffff:ffff:ffff:ffff"));
     }
 
+    // Covers FO-211.
     #[test]
-    fn fo_211_a_pool_of_one_address_is_one_range() {
+    fn a_pool_of_one_address_is_one_range() {
         let g = Geometry::new(5, 5, 128, Geometry::default_range_bits(IaKind::Na, 0)).unwrap();
         assert_eq!(
             (g.last_slot(), g.last_range_index(), g.range_bits()),

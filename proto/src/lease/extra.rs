@@ -367,7 +367,8 @@ mod tests {
 
     #[test]
     fn all_field_combinations_round_trip_and_are_distinct() {
-        let (bytes, peer_address) = ([7; 3000], Ipv6Addr::from([7; 16]));
+        let bytes = [7; 3000];
+        let peer_address = Ipv6Addr::from([7; 16]);
         let mut relays = vec![None];
         for relay_chain in [&bytes[..0], &bytes[..33], &bytes[..34], &bytes, &[8; 40]] {
             for relay_source in [
@@ -382,11 +383,13 @@ mod tests {
                 }));
             }
         }
+
         let long = NameState {
             fqdn: "n".repeat(253),
             flags: 1,
             dns_state: 2,
         };
+
         let mut seen = Vec::new();
         for relay in relays {
             for name in [None, Some(NameState::default()), Some(long.clone())] {

@@ -274,8 +274,9 @@ mod tests {
         assert_eq!(size_of::<Duid>(), 24);
     }
 
+    // Covers SV-106.
     #[test]
-    fn sv_106_bounds_of_a_duid() {
+    fn a_duid_has_3_to_130_bytes() {
         assert!(Duid::new(&[0; 2]).is_err());
         assert!(Duid::new(&[0; 3]).is_ok());
         assert!(Duid::new(&[0; 130]).is_ok());

@@ -143,20 +143,18 @@ fn urls_are_checked_and_never_shown() {
 
 #[tokio::test]
 async fn only_the_status_determines_the_outcome() {
-    let (dir, listener) = (
-        tempfile::tempdir().unwrap(),
-        TcpListener::bind("[::1]:0").await.unwrap(),
-    );
+    let dir = tempfile::tempdir().unwrap();
+    let listener = TcpListener::bind("[::1]:0").await.unwrap();
     let config = webhook(
         dir.path(),
         &format!("http://{}/a?b", listener.local_addr().unwrap()),
         SECRET,
     );
-    let (signer, hook) = (
-        Webhook::open(&config).unwrap(),
-        hook(Target::Webhook(config)),
-    );
-    let (receiver, event) = (Receiver::open(&hook).unwrap(), [event()]);
+    let signer = Webhook::open(&config).unwrap();
+    let hook = hook(Target::Webhook(config));
+    let receiver = Receiver::open(&hook).unwrap();
+    let event = [event()];
+
     let cases = [
         (202, Ok(())),
         (307, Err(FailureKind::Unavailable)),
@@ -184,6 +182,7 @@ async fn only_the_status_determines_the_outcome() {
             ("/a?b HTTP/1.1", &*signature)
         );
     }
+
     let impatient = Receiver::open(&HookConfig {
         timeout: Duration::from_millis(50),
         ..hook
@@ -197,10 +196,8 @@ async fn only_the_status_determines_the_outcome() {
 
 #[tokio::test]
 async fn https_checks_the_issuer_and_the_name() {
-    let (dir, listener) = (
-        tempfile::tempdir().unwrap(),
-        TcpListener::bind("[::1]:0").await.unwrap(),
-    );
+    let dir = tempfile::tempdir().unwrap();
+    let listener = TcpListener::bind("[::1]:0").await.unwrap();
     let [right, other] =
         ["::1", "other"].map(|name| rcgen::generate_simple_self_signed([name.to_owned()]).unwrap());
     let mut config = webhook(
@@ -209,12 +206,11 @@ async fn https_checks_the_issuer_and_the_name() {
         SECRET,
     );
     config.ca = Some(dir.path().join("ca"));
+
     // As `openssl req -x509` makes it.
     let [like_openssl, expired] = [9999, 2001].map(|year| {
-        let (mut params, signing_key) = (
-            rcgen::CertificateParams::default(),
-            rcgen::KeyPair::generate().unwrap(),
-        );
+        let mut params = rcgen::CertificateParams::default();
+        let signing_key = rcgen::KeyPair::generate().unwrap();
         params.is_ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained);
         params.not_after = rcgen::date_time_ymd(year, 1, 1);
         rcgen::CertifiedKey {
@@ -222,6 +218,7 @@ async fn https_checks_the_issuer_and_the_name() {
             signing_key,
         }
     });
+
     for (served, trusted, problem) in [
         (&right, &right, ""),
         (&like_openssl, &like_openssl, ""),
@@ -232,10 +229,8 @@ async fn https_checks_the_issuer_and_the_name() {
     ] {
         let is_valid = problem.is_empty();
         fs::write(dir.path().join("ca"), trusted.cert.pem()).unwrap();
-        let (chain, key) = (
-            vec![served.cert.der().clone()],
-            served.signing_key.serialize_der(),
-        );
+        let chain = vec![served.cert.der().clone()];
+        let key = served.signing_key.serialize_der();
         let tls = rustls::ServerConfig::builder()
             .with_no_client_auth()
             .with_single_cert(chain, key.try_into().unwrap());
@@ -252,7 +247,8 @@ async fn https_checks_the_issuer_and_the_name() {
                 .await,
             )
         };
-        let (webhook, event) = (Webhook::open(&config).unwrap(), event());
+        let webhook = Webhook::open(&config).unwrap();
+        let event = event();
         let (outcome, request) = tokio::join!(webhook.deliver(&event), server);
         assert_eq!(
             (outcome.is_ok(), request.is_some()),
@@ -277,6 +273,7 @@ fn unusable_programs_and_exposed_data_are_refused() {
         fs::create_dir_all(at(name)).unwrap();
     }
     symlink(at("data"), at("link")).unwrap();
+
     for (script, mode, allowed, expected) in [
         ("#!/bin/sh\n", 0o755, "data2", "accepted"),
         ("#!/bin/sh\n", 0o755, ".", "would expose"),
@@ -290,7 +287,8 @@ fn unusable_programs_and_exposed_data_are_refused() {
     ] {
         fs::write(at("script"), script).unwrap();
         fs::set_permissions(at("script"), fs::Permissions::from_mode(mode)).unwrap();
-        let (read, protected) = (vec![at(allowed)], vec![at("data"), at("logs/not/created")]);
+        let read = vec![at(allowed)];
+        let protected = vec![at("data"), at("logs/not/created")];
         let program = ProgramConfig {
             path: at("script"),
             read,

@@ -14,8 +14,9 @@ use super::keys::Keys;
 use super::updates::{Guard, Server, Update, Verdict, dhcid, execute, guard};
 use super::zone::Zone;
 
+// Covers DN-06, DN-07, RFC 4701.
 #[test]
-fn dn_06_dn_07_dhcid_matches_rfc_4701() {
+fn dhcid_matches_the_example_in_the_rfc() {
     let duid = HEXLOWER.decode(b"00010006412df166010203040506").unwrap();
     assert_eq!(
         HEXLOWER.encode(&dhcid(&duid, "chi6.example.com")),
@@ -87,24 +88,23 @@ fn run_job(is_reverse: bool, removing: bool, responses: &[ResponseCode]) -> (Ver
         removing,
         ..NameRow::default()
     };
-    let (job, mut server) = (
-        NameJob {
-            address: 1,
-            row,
-            is_reverse,
-            addresses: vec![1],
-            conflict_resolution: Default::default(),
-            is_unconfirmed: false,
-        },
-        MockServer(responses, Vec::new()),
-    );
+    let job = NameJob {
+        address: 1,
+        row,
+        is_reverse,
+        addresses: vec![1],
+        conflict_resolution: Default::default(),
+        is_unconfirmed: false,
+    };
+    let mut server = MockServer(responses, Vec::new());
     let verdict = execute(&job, &mut server).now_or_never().unwrap().unwrap();
     assert_eq!(server.1.len(), responses.len());
     (verdict, server.1)
 }
 
+// Covers DN-08, DN-11.
 #[test]
-fn dn_08_dn_11_name_is_added_if_unused_or_owned_by_the_client() {
+fn name_is_added_if_unused_or_owned_by_the_client() {
     let (verdict, messages) = run_job(false, false, &[YXDomain, NoError]);
     assert_eq!(verdict, Verdict::Done);
     assert_eq!(
@@ -128,8 +128,9 @@ fn dn_08_dn_11_name_is_added_if_unused_or_owned_by_the_client() {
     ));
 }
 
+// Covers DN-09, DN-10.
 #[test]
-fn dn_09_dn_10_only_the_clients_records_are_removed() {
+fn only_the_clients_records_are_removed() {
     let (verdict, messages) = run_job(false, true, &[NoError, YXRRSet]);
     assert_eq!(
         (verdict, messages.join("; ")),
@@ -148,10 +149,8 @@ fn dn_09_dn_10_only_the_clients_records_are_removed() {
 
 #[test]
 fn retries_reach_every_refused_update_at_a_limited_rate() {
-    let (mut zone, refused) = (
-        Zone::default(),
-        (0..20).map(|address| (1, address)).collect(),
-    );
+    let mut zone = Zone::default();
+    let refused = (0..20).map(|address| (1, address)).collect();
     for (secs, is_refused, expected) in [
         (0, true, 0..16),
         (1, true, 0..0),
@@ -169,7 +168,8 @@ fn retries_reach_every_refused_update_at_a_limited_rate() {
 
 #[test]
 fn updates_return_to_the_first_server() {
-    let (mut zone, servers) = (Zone::default(), ["a", "b"].map(String::from));
+    let mut zone = Zone::default();
+    let servers = ["a", "b"].map(String::from);
     for (secs, expected) in [(0, "a"), (20, "b"), (40, "a")] {
         let now = LocalTime::ZERO + Duration::from_secs(secs);
         assert_eq!(zone.server(&servers, now).unwrap(), expected);

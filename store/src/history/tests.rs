@@ -195,7 +195,8 @@ fn replay_is_idempotent_and_snapshot_gap_is_missing_until_fetched() {
         to: LinesTarget::File(file.clone()),
         hash_key: None,
     });
-    let (behind, whole) = (open(dirs[0].path(), lines), open(dirs[1].path(), None));
+    let behind = open(dirs[0].path(), lines);
+    let whole = open(dirs[1].path(), None);
     let script = [
         (1, Leased, 1),
         (2, Renewed, 1),
@@ -235,7 +236,8 @@ fn replay_is_idempotent_and_snapshot_gap_is_missing_until_fetched() {
 #[test]
 fn a_backup_merges_with_surviving_history_and_the_rest_is_a_gap() {
     let dirs = [(); 2].map(|()| tempfile::tempdir().unwrap());
-    let (lost, survivor) = (open(dirs[0].path(), None), open(dirs[1].path(), None));
+    let lost = open(dirs[0].path(), None);
+    let survivor = open(dirs[1].path(), None);
     for hour in 1..=3 {
         let entry = || entry(hour, Renewed, 1, b"a");
         lost.applied(AppliedChanges {
@@ -284,11 +286,14 @@ fn a_fetch_writes_each_missed_line_once_and_none_from_before_the_node() {
         to: LinesTarget::File(file.clone()),
         hash_key: None,
     });
-    let (late, whole) = (open(dirs[0].path(), lines), open(dirs[1].path(), None));
+    let late = open(dirs[0].path(), lines);
+    let whole = open(dirs[1].path(), None);
+
     (1..=6).for_each(|hour| apply(&whole, hour, Renewed, 1, b"a"));
     apply(&late, 3, Renewed, 1, b"a");
     late.loaded((1, 5));
     apply(&late, 6, Renewed, 1, b"a");
+
     // Chunks overlap, and one ends in the same millisecond as a change that is only in the next.
     for (sent, complete) in [
         ((1, 1), (0, 1)),
@@ -304,6 +309,7 @@ fn a_fetch_writes_each_missed_line_once_and_none_from_before_the_node() {
         })
         .unwrap();
     }
+
     while late.write_lines() {}
     let hour = |line: &str| line.split_once("2026-03-01T").unwrap().1[..2].to_owned();
     let written: Vec<_> = std::fs::read_to_string(file)
@@ -466,8 +472,9 @@ fn early_expiry_ends_the_assignment() {
     assert_eq!(find(&history, &inside(), ALWAYS, 9), ["1 1-5 expired"]);
 }
 
+// Covers SEC-08.
 #[test]
-fn sec_08_retention_hides_and_deletes_old_changes_but_ignores_one_wrong_clock() {
+fn retention_hides_and_deletes_old_changes_but_ignores_one_wrong_clock() {
     let dir = tempfile::tempdir().unwrap();
     let history = open(dir.path(), None);
     apply(&history, 1, Leased, 1, b"a");
@@ -485,10 +492,12 @@ fn sec_08_retention_hides_and_deletes_old_changes_but_ignores_one_wrong_clock() 
     assert_eq!(find(&history, &inside(), ALWAYS, 2), ["2 400-448 held"]);
 }
 
+// Covers SEC-08.
 #[test]
-fn sec_08_lines_queue_for_syslog_hash_clients_and_escape_relay_data() {
+fn lines_queue_for_syslog_hash_clients_and_escape_relay_data() {
     let dir = tempfile::tempdir().unwrap();
-    let (socket, key) = (dir.path().join("log"), dir.path().join("key"));
+    let socket = dir.path().join("log");
+    let key = dir.path().join("key");
     std::fs::write(&key, "\u{feff}0123456789abcdef\r\n").unwrap();
     let history = open(
         dir.path(),
@@ -497,13 +506,16 @@ fn sec_08_lines_queue_for_syslog_hash_clients_and_escape_relay_data() {
             hash_key: Some(key),
         }),
     );
+
     apply(&history, 1, Leased, 1, b"eth\"0");
     apply(&history, 2, Renewed, 1, b"a\nb");
     assert!(!history.write_lines());
     assert!(history.metrics().problems[0].contains("they are queued on disk"));
+
     let syslog = UnixDatagram::bind(&socket).unwrap();
     while history.write_lines() {}
     assert_eq!(history.metrics().problems, [""; 0]);
+
     let next = || -> serde_json::Value {
         let mut line = [0; 2048];
         let len = syslog.recv(&mut line).unwrap();
@@ -535,6 +547,7 @@ fn sec_08_lines_queue_for_syslog_hash_clients_and_escape_relay_data() {
             .all(|field| first[field].as_str().unwrap().len() == 32)
     );
     assert_eq!(next()["interface_id"], "0x610a62");
+
     let plain = ChangeView::from(&history.changes(ALWAYS, &[], START).unwrap().0[0]).holder;
     assert_eq!(
         (plain.remote_id.unwrap(), plain.link_layer.unwrap()),

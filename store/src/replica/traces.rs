@@ -139,12 +139,14 @@ mod tests {
         let mut subscribers = Subscribers::default();
         let mut one = subscribers.add(TraceId(1), v1::TraceStarted::default());
         let mut two = subscribers.add(TraceId(2), v1::TraceStarted::default());
+
         subscribers.deliver(TraceOutput::Listening(
             TraceId(2),
             FrontendId::new("fe-a").unwrap(),
         ));
         subscribers.deliver(event(7, &[1, 2, 3]));
         subscribers.deliver(event(8, &[1]));
+
         let numbers = |bodies: &[Body]| {
             let events = bodies.iter().filter_map(|b| {
                 if let Body::Event(e) = b {
@@ -157,7 +159,8 @@ mod tests {
                 .map(|e| (e.number, e.traces.clone()))
                 .collect::<Vec<_>>()
         };
-        let (one, two) = (bodies(&mut one), bodies(&mut two));
+        let one = bodies(&mut one);
+        let two = bodies(&mut two);
         assert!(matches!(one[0], Body::Started(_)));
         assert_eq!(
             numbers(&one),

@@ -146,13 +146,12 @@ mod tests {
         })
     }
 
+    // Covers SEC-11.
     #[test]
-    fn sec_11_stream_limit_evicts_only_the_frontends_oldest() {
+    fn stream_limit_evicts_only_the_frontends_oldest() {
         let tracker = Arc::new(InFlight::default());
-        let (a, b) = (
-            FrontendId::new("fe-a").unwrap(),
-            FrontendId::new("fe-b").unwrap(),
-        );
+        let a = FrontendId::new("fe-a").unwrap();
+        let b = FrontendId::new("fe-b").unwrap();
         let other = tracker.enter(&b);
         let permits: Vec<StreamPermit> = (0..STREAMS_MAX + 2).map(|_| tracker.enter(&a)).collect();
         let evicted: Vec<bool> = permits.iter().map(|p| p.evicted.is_cancelled()).collect();
@@ -165,21 +164,21 @@ mod tests {
     #[test]
     fn waiting_frontend_is_logged_once_a_minute() {
         let tracker = InFlight::default();
-        let (a, b) = (
-            FrontendId::new("fe-a").unwrap(),
-            FrontendId::new("fe-b").unwrap(),
-        );
+        let a = FrontendId::new("fe-a").unwrap();
+        let b = FrontendId::new("fe-b").unwrap();
         let start = Instant::now();
         let at = |secs| start + Duration::from_secs(secs);
         assert!(tracker.should_log(&a, at(0)) && tracker.should_log(&b, at(1)));
         assert!(!tracker.should_log(&a, at(59)) && tracker.should_log(&a, at(60)));
     }
 
+    // Covers SEC-11.
     #[test]
-    fn sec_11_pending_batches_count_after_disconnection() {
+    fn pending_batches_count_after_disconnection() {
         let tracker = Arc::new(InFlight::default());
         let a = FrontendId::new("fe-a").unwrap();
-        let (first, second) = (batch(), batch());
+        let first = batch();
+        let second = batch();
         let permit = tracker.enter(&a);
         permit.track(&first, WAITING_BYTES_MAX);
         assert!(!permit.is_full());

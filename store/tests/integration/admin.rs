@@ -142,7 +142,8 @@ async fn a_configuration_is_checked_numbered_and_versioned() {
 async fn leases_ranges_frontends_and_nodes_are_shown() {
     let cluster = Cluster::start(None).await;
     cluster.apply_network(network()).await;
-    let (mut a, mut b) = (Frontend::new("fe-a"), Frontend::new("fe-b"));
+    let mut a = Frontend::new("fe-a");
+    let mut b = Frontend::new("fe-b");
     a.ready(&cluster).await;
     b.ready(&cluster).await;
     let updates: Vec<_> = (0..200).map(|n| a.promise(n)).collect();
@@ -378,8 +379,9 @@ async fn leases_ranges_frontends_and_nodes_are_shown() {
     cluster.stop().await;
 }
 
+// Covers FO-905.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn fo_905_follower_redirects_all_but_stale_reads() {
+async fn follower_redirects_all_but_stale_reads() {
     let cluster = Cluster::start(None).await;
     cluster.apply_network(network()).await;
     let leader = cluster.leader().await;
@@ -559,11 +561,13 @@ async fn lone_follower_lists_missing_nodes_and_serves_stale_reads() {
     cluster.stop().await;
 }
 
+// Covers FO-704, SEC-12.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn fo_704_sec_12_only_a_disconnected_frontend_can_be_declared_down() {
+async fn only_a_disconnected_frontend_can_be_declared_down() {
     let cluster = Cluster::start(None).await;
     cluster.apply_network(network()).await;
-    let (mut a, mut b) = (Frontend::new("fe-a"), Frontend::new("fe-b"));
+    let mut a = Frontend::new("fe-a");
+    let mut b = Frontend::new("fe-b");
     a.ready(&cluster).await;
     b.ready(&cluster).await;
     a.heartbeat().await;

@@ -45,7 +45,8 @@ impl TestCa {
 
     /// A new intermediate CA followed by its key.
     pub(crate) fn signer(&self) -> String {
-        let (key, mut params) = (KeyPair::generate().unwrap(), CertificateParams::default());
+        let key = KeyPair::generate().unwrap();
+        let mut params = CertificateParams::default();
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         params.signed_by(&key, &self.issuer).unwrap().pem() + &key.serialize_pem()
     }

@@ -71,7 +71,8 @@ async fn token(cluster: &Cluster, role: &str, name: &str) -> Token {
 
 async fn join(token: &Token, name: &str, key: &KeyPair) -> Result<v1::Joined, Status> {
     let csr = signing_request(key).unwrap();
-    let (role, address) = (token.role.to_string(), "[::1]:1".to_owned());
+    let role = token.role.to_string();
+    let address = "[::1]:1".to_owned();
     let request = v1::JoinRequest {
         role,
         name: name.into(),
@@ -158,10 +159,8 @@ async fn until_revoked(mut client: CredentialsClient<Channel>) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn a_token_is_used_once_despite_races_elections_and_restores() {
     let (mut cluster, signer) = start().await;
-    let (first, spare) = (
-        token(&cluster, "frontend", "").await,
-        token(&cluster, "admin", "").await,
-    );
+    let first = token(&cluster, "frontend", "").await;
+    let spare = token(&cluster, "admin", "").await;
     let store = token(&cluster, "store", "").await;
     for (token, name) in [(&first, "fe-a"), (&spare, "root"), (&store, "s1")] {
         expect_refusal(token, name, "is taken").await;
@@ -264,7 +263,8 @@ async fn a_token_is_used_once_despite_races_elections_and_restores() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn revocation_covers_earlier_and_later_certificates() {
     let (cluster, signer) = start().await;
-    let (ca, key) = (cluster.ca.as_ref().unwrap(), KeyPair::generate().unwrap());
+    let ca = cluster.ca.as_ref().unwrap();
+    let key = KeyPair::generate().unwrap();
     let offline = ca.issue("berlin", Role::Frontend, "fe-a");
     let named = token(&cluster, "frontend", "fe-a").await;
     expect_refusal(&named, "fe-b", "name fe-a").await;

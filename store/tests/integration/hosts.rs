@@ -80,7 +80,8 @@ async fn fixed_lease_shadows_the_pool_record() {
     cluster.apply_network(network()).await;
     let mut a = Frontend::new("fe-a");
     a.ready(&cluster).await;
-    let (own, other) = (a.promise(1), a.promise(2));
+    let own = a.promise(1);
+    let other = a.promise(2);
     a.send(|batch| batch.updates = vec![own.clone(), other.clone()])
         .await;
     a.until(&cluster, "the leases", Frontend::is_acknowledged)

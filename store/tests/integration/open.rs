@@ -6,8 +6,9 @@ use leasehold_model::session::{Heartbeat, InterfaceHealth, ToStore};
 use leasehold_proto::v1;
 use nix::sys::resource::{Resource, getrlimit};
 
+// Covers SEC-05.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn sec_05_status_warns_of_open_interfaces_and_unknown_links() {
+async fn status_warns_of_open_interfaces_and_unknown_links() {
     let cluster = Cluster::start(None).await;
     // Databases and connections need more than the default 1024 files.
     let (soft, hard) = getrlimit(Resource::RLIMIT_NOFILE).unwrap();

@@ -7,8 +7,9 @@ use leasehold_proto::v1;
 use leasehold_proto::v1::reconfigure_request::Whom;
 use tonic::Code;
 
+// Covers SV-401, SV-405, SEC-07.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn sv_401_sv_405_sec_07_reconfigure_reaches_frontends_without_leaking_the_secret() {
+async fn reconfigure_reaches_frontends_without_leaking_the_secret() {
     let cluster = Cluster::start(None).await;
     let leader = cluster.leader().await;
     let mut admin = cluster.admin_at(&leader);

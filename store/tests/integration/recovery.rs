@@ -8,8 +8,9 @@ use leasehold_proto_grpc::identity::Role;
 use leasehold_store::{RestoreFrom, export};
 use leasehold_store_raft::rocks::DiskLimits;
 
+// Covers FO-111, FO-907, FO-914.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn fo_111_fo_907_fo_914_restore_after_lost_quorum_keeps_known_leases() {
+async fn restore_after_lost_quorum_keeps_known_leases() {
     let mut old = Cluster::start(None).await;
     old.apply_network(network()).await;
     let mut a = Frontend::new("fe-a");

@@ -33,14 +33,16 @@ async fn listed(
         .registrations
 }
 
+// Covers SV-381.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 #[ignore = "suite: system"]
-async fn sv_381_registrations_are_streamed_loaded_listed_and_persisted() {
+async fn registrations_are_streamed_loaded_listed_and_persisted() {
     let mut cluster = Cluster::start(None).await;
     let mut wire = network();
     wire.links[0].register_addresses = true;
     cluster.apply_network(wire).await;
-    let (mut a, mut b) = (Frontend::new("fe-a"), Frontend::new("fe-b"));
+    let mut a = Frontend::new("fe-a");
+    let mut b = Frontend::new("fe-b");
     a.ready(&cluster).await;
     b.ready(&cluster).await;
     let updates: Vec<_> = (0..300u16)

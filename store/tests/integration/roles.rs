@@ -162,9 +162,11 @@ async fn is_allowed(channel: StoreChannel, path: &str) -> bool {
     }
 }
 
+// Covers FO-305.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn fo_305_every_rpc_enforces_the_documented_roles() {
-    let (calls, table) = (calls(), table());
+async fn every_rpc_enforces_the_documented_roles() {
+    let calls = calls();
+    let table = table();
     assert!(calls.len() >= 23, "{calls:?}");
     let known: Vec<&String> = table.keys().collect();
     assert_eq!(
@@ -172,10 +174,12 @@ async fn fo_305_every_rpc_enforces_the_documented_roles() {
         known,
         "docs/reference/permissions.md has a row for each call"
     );
+
     let cluster = Cluster::start(Some(TestCa::new())).await;
     cluster.apply_network(network()).await;
     let leader = cluster.leader().await;
     let channels = Role::ALL.map(|role| (role, direct(&cluster, &leader, role)));
+
     for (call, path) in &calls {
         for (role, channel) in &channels {
             assert_eq!(
@@ -185,6 +189,7 @@ async fn fo_305_every_rpc_enforces_the_documented_roles() {
             );
         }
     }
+
     for role in Role::READERS {
         let (token, _) = api_tokens::create(&cluster, role).await;
         let channel = cluster.forward(&leader, Role::Store, &token);
@@ -209,5 +214,6 @@ async fn fo_305_every_rpc_enforces_the_documented_roles() {
             assert_eq!(is_accepted, by == Role::Store, "forwarded by {by}");
         }
     }
+
     cluster.stop().await;
 }

@@ -118,11 +118,15 @@ async fn search_follows_every_kind_of_record() {
         extra: None,
     };
     a.send(|batch| batch.updates = updates).await;
-    a.send(|batch| (batch.updates, batch.registrations) = (vec![direct], vec![registration]))
-        .await;
+    a.send(|batch| {
+        batch.updates = vec![direct];
+        batch.registrations = vec![registration];
+    })
+    .await;
     a.until(&cluster, "the leases", Frontend::is_acknowledged)
         .await;
-    let (address, one) = (a.address(8).ip().to_string(), [1, 0, 0, 1]);
+    let address = a.address(8).ip().to_string();
+    let one = [1, 0, 0, 1];
     let duid = a.promise(8).binding.duid.to_string();
     for text in [
         "PC-7",
@@ -162,10 +166,8 @@ async fn search_follows_every_kind_of_record() {
         ..Default::default()
     };
     let own = relayed(&a, 5, "fixed-port");
-    (put.hosts[0].duid, put.hosts[0].fixed) = (
-        own.binding.duid.as_bytes().to_vec(),
-        vec![own.prefix.into()],
-    );
+    put.hosts[0].duid = own.binding.duid.as_bytes().to_vec();
+    put.hosts[0].fixed = vec![own.prefix.into()];
     cluster
         .admin(async |mut admin| admin.put_hosts(put.clone()).await)
         .await;

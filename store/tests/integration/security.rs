@@ -12,8 +12,9 @@ use leasehold_store::{StartError, StopReason, StoreHandle, StoreProcess};
 use std::time::Duration;
 use tonic::Code;
 
+// Covers FO-301, FO-305.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn fo_301_fo_305_certificate_determines_permissions() {
+async fn certificate_determines_permissions() {
     let cluster = Cluster::start(Some(TestCa::new())).await;
     cluster.apply_network(network()).await;
     let leader = cluster.leader().await;
@@ -84,12 +85,13 @@ async fn fo_301_fo_305_certificate_determines_permissions() {
     cluster.stop().await;
 }
 
+// Covers FO-301, FO-704.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn fo_301_fo_704_a_revoked_frontend_is_disconnected_within_seconds_and_can_be_declared_down()
-{
+async fn a_revoked_frontend_is_disconnected_within_seconds_and_can_be_declared_down() {
     let cluster = Cluster::start(Some(TestCa::new())).await;
     cluster.apply_network(network()).await;
-    let (mut a, mut b) = (Frontend::new("fe-a"), Frontend::new("fe-b"));
+    let mut a = Frontend::new("fe-a");
+    let mut b = Frontend::new("fe-b");
     a.ready(&cluster).await;
     b.ready(&cluster).await;
     let leader = cluster.leader().await;

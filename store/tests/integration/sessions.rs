@@ -8,12 +8,14 @@ use leasehold_proto::v1;
 use leasehold_proto_grpc::identity::Role;
 use std::collections::BTreeSet;
 
+// Covers FO-302, FO-902, FO-909.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 #[ignore = "suite: system"]
-async fn fo_302_fo_902_fo_909_nothing_acknowledged_is_lost_when_leaders_die() {
+async fn nothing_acknowledged_is_lost_when_leaders_die() {
     let mut cluster = Cluster::start(Some(TestCa::new())).await;
     assert_eq!(cluster.apply_network(network()).await, 1);
-    let (mut a, mut b) = (Frontend::new("fe-a"), Frontend::new("fe-b"));
+    let mut a = Frontend::new("fe-a");
+    let mut b = Frontend::new("fe-b");
     a.ready(&cluster).await;
     b.ready(&cluster).await;
     assert_ne!(a.ranges, b.ranges, "a range has one owner");
@@ -122,9 +124,10 @@ async fn fo_302_fo_902_fo_909_nothing_acknowledged_is_lost_when_leaders_die() {
     cluster.stop().await;
 }
 
+// Covers FO-905.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 #[ignore = "suite: system"]
-async fn fo_905_leader_without_quorum_disconnects_its_frontends() {
+async fn leader_without_quorum_disconnects_its_frontends() {
     let mut cluster = Cluster::start(None).await;
     cluster.apply_network(network()).await;
     let mut a = Frontend::new("fe-a");
@@ -166,8 +169,9 @@ async fn fo_905_leader_without_quorum_disconnects_its_frontends() {
     cluster.stop().await;
 }
 
+// Covers R6.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn r6_newer_session_supersedes_and_notifies_the_older() {
+async fn newer_session_supersedes_and_notifies_the_older() {
     let cluster = Cluster::start(None).await;
     cluster.apply_network(network()).await;
     let mut old = Frontend::new("fe-a");
@@ -197,7 +201,8 @@ async fn r6_newer_session_supersedes_and_notifies_the_older() {
 async fn partner_disconnect_is_reported_and_clean_stop_returns_all_ranges() {
     let cluster = Cluster::start(None).await;
     cluster.apply_network(network()).await;
-    let (mut a, mut b) = (Frontend::new("fe-a"), Frontend::new("fe-b"));
+    let mut a = Frontend::new("fe-a");
+    let mut b = Frontend::new("fe-b");
     a.ready(&cluster).await;
     b.ready(&cluster).await;
     // There are no regular heartbeats here, so liveness may change several times. Only the last status counts.

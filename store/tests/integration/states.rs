@@ -31,8 +31,9 @@ fn heartbeat(frontend: &Frontend, carrier: bool) -> ToStore {
 }
 
 /// The frontend's connection stays open, as after a power cut.
+// Covers FO-706.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn fo_706_silent_frontend_is_reported_without_a_status_request() {
+async fn silent_frontend_is_reported_without_a_status_request() {
     let cluster = Cluster::start(None).await;
     cluster.apply_network(network()).await;
     let mut a = Frontend::new("fe-a");
@@ -60,8 +61,9 @@ async fn fo_706_silent_frontend_is_reported_without_a_status_request() {
     panic!("no event reports fe-a as down: {reasons:?}");
 }
 
+// Covers FO-706.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn fo_706_status_warns_of_an_unserved_link() {
+async fn status_warns_of_an_unserved_link() {
     let cluster = Cluster::start(None).await;
     cluster.apply_network(network()).await;
     let mut a = Frontend::new("fe-a");

@@ -31,9 +31,10 @@ async fn commit_time(frontend: &mut Frontend, cluster: &Cluster) -> Duration {
     latencies[latencies.len() / 2]
 }
 
+// Covers FO-304, SEC-11.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 #[ignore = "suite: timing"]
-async fn fo_304_sec_11_idle_connections_and_stalled_readers_do_not_slow_commits() {
+async fn idle_connections_and_stalled_readers_do_not_slow_commits() {
     let (_, hard) = getrlimit(Resource::RLIMIT_NOFILE).unwrap();
     setrlimit(Resource::RLIMIT_NOFILE, hard, hard).unwrap();
     let cluster = Cluster::start_with(Some(TestCa::new()), None, Timing::default()).await;
@@ -66,7 +67,8 @@ async fn fo_304_sec_11_idle_connections_and_stalled_readers_do_not_slow_commits(
         ));
     }
     let crowded = commit_time(&mut a, &cluster).await;
-    let (alone_ms, crowded_ms) = (alone.as_secs_f64() * 1e3, crowded.as_secs_f64() * 1e3);
+    let alone_ms = alone.as_secs_f64() * 1e3;
+    let crowded_ms = crowded.as_secs_f64() * 1e3;
     println!(
         "a promise is acknowledged after {alone_ms:.1} ms alone, {crowded_ms:.1} ms with {} idle connections",
         idle.len()

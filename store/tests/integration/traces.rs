@@ -45,8 +45,10 @@ async fn next(stream: &mut Streaming<v1::TraceAnswer>) -> Body {
 async fn trace_streams_frontend_events_until_caller_disconnects() {
     let cluster = Cluster::start(None).await;
     cluster.apply_network(network()).await;
-    let (mut a, mut b) = (Frontend::new("fe-a"), Frontend::new("fe-b"));
+    let mut a = Frontend::new("fe-a");
+    let mut b = Frontend::new("fe-b");
     a.ready(&cluster).await;
+
     let mut caller = start_trace(&cluster, 7).await;
     let Body::Started(started) = next(&mut caller).await else {
         panic!("trace did not start")
@@ -55,12 +57,14 @@ async fn trace_streams_frontend_events_until_caller_disconnects() {
         (started.node, started.frontends),
         (cluster.leader().await, vec!["fe-a".to_owned()])
     );
+
     a.until(&cluster, "the trace", |f| f.traces.len() == 1)
         .await;
     b.until(&cluster, "the trace, connecting later", |f| {
         f.traces.len() == 1
     })
     .await;
+
     let id = a.traces[0].id;
     let seen = v1::TraceEvent {
         traces: vec![id],
@@ -85,17 +89,20 @@ async fn trace_streams_frontend_events_until_caller_disconnects() {
     assert!(
         matches!(next(&mut caller).await, Body::Dropped(d) if (d.by.as_str(), d.events) == ("fe-b", 2))
     );
+
     drop(caller);
     a.until(&cluster, "the withdrawal", |f| f.traces.is_empty())
         .await;
     b.until(&cluster, "the withdrawal", |f| f.traces.is_empty())
         .await;
+
     // A trace ends when its duration has elapsed.
     let short = request(Client::Peer(vec![0; 16]), 1);
     let mut caller = cluster
         .admin(async |mut admin| admin.trace(short.clone()).await)
         .await;
     while caller.message().await.unwrap().is_some() {}
+
     cluster.stop().await;
 }
 

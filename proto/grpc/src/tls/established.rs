@@ -324,8 +324,9 @@ mod tests {
         }
     }
 
+    // Covers FO-304, SEC-11.
     #[tokio::test]
-    async fn fo_304_sec_11_evicts_quietest_connection_of_largest_identity() {
+    async fn evicts_quietest_connection_of_largest_identity() {
         let connections = Arc::new(OpenConnections::default());
         let limits = ConnectionLimits {
             connections: 6,
@@ -379,8 +380,9 @@ mod tests {
         assert_eq!((table.entries.len(), table.counts.len()), (1, 1));
     }
 
+    // Covers FO-304.
     #[tokio::test]
-    async fn fo_304_active_plaintext_connection_survives_idle_flood() {
+    async fn active_plaintext_connection_survives_idle_flood() {
         let connections = Arc::new(OpenConnections::default());
         let limits = ConnectionLimits {
             connections: 8,
@@ -404,14 +406,13 @@ mod tests {
         assert!(idle[99].is_open(&connections) && !idle[0].is_open(&connections));
     }
 
+    // Covers FO-304.
     #[tokio::test]
-    async fn fo_304_connection_without_preface_times_out() {
+    async fn connection_without_preface_times_out() {
         let connections = Arc::new(OpenConnections::default());
         let start = Instant::now();
-        let (silent, active) = (
-            admit(&connections, None, &ConnectionLimits::default(), start),
-            admit(&connections, None, &ConnectionLimits::default(), start),
-        );
+        let silent = admit(&connections, None, &ConnectionLimits::default(), start);
+        let active = admit(&connections, None, &ConnectionLimits::default(), start);
         active.handle.add_received(24);
         connections.close_silent(start + Duration::from_secs(9));
         assert!(silent.is_open(&connections));

@@ -90,8 +90,9 @@ mod tests {
         Source::from(text.parse::<IpAddr>().unwrap())
     }
 
+    // Covers FO-304, SEC-11.
     #[test]
-    fn fo_304_sec_11_a_flood_evicts_itself_and_no_other_source() {
+    fn a_flood_evicts_itself_and_no_other_source() {
         let mut table = HalfOpen::new(4);
         assert_eq!(table.insert(source("2001:db8::1"), "peer"), None);
         for name in ["f0", "f1", "f2"] {
@@ -107,8 +108,9 @@ mod tests {
         assert!(table.entries.values().any(|(_, name)| *name == "peer"));
     }
 
+    // Covers FO-304, SEC-11.
     #[test]
-    fn fo_304_sec_11_distributed_flood_does_not_penalise_peers_sharing_a_network() {
+    fn distributed_flood_does_not_penalise_peers_sharing_a_network() {
         let mut table = HalfOpen::new(8);
         let mut flood = (0u32..).map(|n| source(&format!("2001:db8:{n:x}::1")));
         for n in 0..6 {

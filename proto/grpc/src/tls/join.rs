@@ -290,10 +290,9 @@ mod tests {
             let security = Security::open(ca.issue("berlin", role, "a").files).unwrap();
             let listener = tokio::net::TcpListener::bind("[::1]:0").await.unwrap();
             let incoming = listen(listener, &security, ConnectionLimits::default()).unwrap();
-            let (mut calls, address) = (
-                incoming.accept_joins(),
-                incoming.local_address().to_string(),
-            );
+            let mut calls = incoming.accept_joins();
+            let address = incoming.local_address().to_string();
+
             let ca_hash = if is_pinned {
                 security.material().unwrap().ca_hash().unwrap()
             } else {
@@ -303,6 +302,7 @@ mod tests {
                 secret: vec![1; len],
                 ..JoinRequest::default()
             };
+
             tokio::select! {
                 _ = calls.recv() => assert!(is_delivered),
                 result = exchange(&address, ca_hash, &request) => assert!(!is_delivered && result.is_err(), "{result:?}"),

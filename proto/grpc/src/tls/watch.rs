@@ -220,7 +220,8 @@ mod tests {
         ca.issue_until("berlin", Role::Store, "s", until + 1);
         // Simulate a change that was detected but could not be read.
         let mut state = tls.lock();
-        (state.seen, state.retry_at) = (stamps(&files), Some(Instant::now() + RETRY_DELAY));
+        state.seen = stamps(&files);
+        state.retry_at = Some(Instant::now() + RETRY_DELAY);
         drop(state);
         assert!(!tls.reload().unwrap());
         tls.lock().retry_at = Some(Instant::now());

@@ -60,7 +60,9 @@ fn with_modem<T>(f: impl FnOnce(&Facts<'_>) -> T) -> T {
         option(14, &[]),
     ]
     .concat();
-    let (outer, inner) = (option(18, b"trunk"), option(18, b"olt7:3/1/12"));
+
+    let outer = option(18, b"trunk");
+    let inner = option(18, b"olt7:3/1/12");
     let relays = [
         RelayFacts {
             link_address: [0; 16],
@@ -73,6 +75,7 @@ fn with_modem<T>(f: impl FnOnce(&Facts<'_>) -> T) -> T {
             options: &inner,
         },
     ];
+
     f(&Facts {
         message_type: 1,
         transaction_id: [0, 1, 2],
@@ -143,8 +146,9 @@ fn urlencode_keeps_only_unreserved_characters() {
     assert!(matches("urlencode('') == ''"));
 }
 
+// Covers SV-157.
 #[test]
-fn sv_157_semantics_match_kea() {
+fn semantics_match_kea() {
     for text in TRUE.trim().lines() {
         assert!(
             matches(text) && !matches(&format!("not ({text})")),
@@ -266,8 +270,9 @@ fn unsatisfiable_expressions_are_detected() {
     }
 }
 
+// Covers SEC-06.
 #[test]
-fn sec_06_evaluation_cost_is_bounded() {
+fn evaluation_cost_is_bounded() {
     let options = option(15, &item(b"").repeat(30_000));
     let facts = Facts {
         options: &options,

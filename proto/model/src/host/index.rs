@@ -145,10 +145,9 @@ mod tests {
 
     #[test]
     fn agrees_with_a_map_of_variants() {
-        let (mut index, mut model) = (
-            HostIndex::default(),
-            BTreeMap::<HostKey, (Arc<Host>, u32)>::new(),
-        );
+        let mut index = HostIndex::default();
+        let mut model = BTreeMap::<HostKey, (Arc<Host>, u32)>::new();
+
         for step in 0..3000_u32 {
             let host = host(step.wrapping_mul(0x9e37_79b9));
             for key in host.key.variants() {
@@ -176,6 +175,7 @@ mod tests {
             }
             assert_eq!(index.len(), model.len());
         }
+
         let by_name: BTreeMap<_, _> = model.values().map(|(host, _)| (&host.name, host)).collect();
         assert!(index.by_name().iter().eq(by_name.into_values()));
     }

@@ -38,7 +38,9 @@ prop_compose! {
         let prefix = Some(Prefix::containing(bits, len).unwrap().into());
         let binding = Some(v1::BindingKey { link: short[0], duid, kind: ia, iaid: short[1] });
         let name = name.map(|(len, flags)| v1::NameState { fqdn: "n".repeat(len), flags, dns_state: flags });
-        let (pool, preferred_lifetime_secs, valid_lifetime_secs) = (short[2], short[3], short[4]);
+        let pool = short[2];
+        let preferred_lifetime_secs = short[3];
+        let valid_lifetime_secs = short[4];
         let lease = v1::Lease {
             prefix, pool, binding, state, preferred_lifetime_secs, valid_lifetime_secs, relay, reconfigure, name,
             state_since_ms: long[0], valid_until_ms: long[1], acked_until_ms: long[2], client_last_contact_ms: long[3],
@@ -61,16 +63,19 @@ proptest! {
 
     #[test]
     fn encoding_matches_prost((raw_lease, raw_update) in messages()) {
-        let (lease, bytes) = (Lease::try_from(&raw_lease).unwrap(), raw_lease.encode_to_vec());
+        let lease = Lease::try_from(&raw_lease).unwrap();
+        let bytes = raw_lease.encode_to_vec();
         prop_assert_eq!(&lease.encode_to_vec(), &bytes);
         prop_assert_eq!(Lease::decode_fast(&bytes), Some(lease));
-        let (update, bytes) = (LeaseUpdate::try_from(&raw_update).unwrap(), raw_update.encode_to_vec());
+        let update = LeaseUpdate::try_from(&raw_update).unwrap();
+        let bytes = raw_update.encode_to_vec();
         prop_assert_eq!(encode_each(&[update.clone(), update.clone()], LeaseUpdate::encode), vec![bytes.clone(); 2]);
         prop_assert_eq!(LeaseUpdate::decode_fast(&bytes), Some(update));
     }
 
+    // Covers FO-110.
     #[test]
-    fn fo_110_mutated_input_decodes_like_prost(
+    fn mutated_input_decodes_like_prost(
         (lease, update) in messages(),
         places in vec(any::<(Index, u8)>(), 8),
     ) {

@@ -360,8 +360,9 @@ mod tests {
         }
     }
 
+    // Covers FO-907, SEC-07.
     #[test]
-    fn fo_907_sec_07_export_round_trips_is_private_and_detects_damage() {
+    fn export_round_trips_is_private_and_detects_damage() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("export");
         let draft = path.with_extension("part");

@@ -62,8 +62,9 @@ fn accept(body: &[u8], is_signed: bool) -> Vec<u8> {
     packet
 }
 
+// Covers RFC 2865.
 #[test]
-fn the_example_of_rfc_2865_is_encoded_and_decoded() {
+fn the_example_in_the_rfc_is_encoded_and_decoded() {
     assert_eq!(
         request()[20..22],
         [80, 18],
@@ -217,12 +218,16 @@ fn a_session_keeps_the_attributes_with_which_it_started() {
 fn fuzzed_responses_never_panic_and_changed_ones_are_refused() {
     let cases =
         std::env::var("LEASEHOLD_RADIUS_CASES").map_or(50_000, |text| text.parse().unwrap());
-    let (mut rng, request) = (SmallRng::seed_from_u64(2865), request());
+    let mut rng = SmallRng::seed_from_u64(2865);
+    let request = request();
     let network = network();
     let config = config(&[]);
     let query = v1::HostQuery::default();
     let access = Request::new(&config, &query, Vec::new());
-    let (mut malformed, mut invalid, mut with_prefixes) = (0, 0, 0);
+
+    let mut malformed = 0;
+    let mut invalid = 0;
+    let mut with_prefixes = 0;
     for _ in 0..cases {
         let mut body = Vec::new();
         for _ in 0..rng.random_range(0..4) {
@@ -274,6 +279,7 @@ fn fuzzed_responses_never_panic_and_changed_ones_are_refused() {
             HEXLOWER.encode(&packet)
         );
     }
+
     assert!(
         [malformed, invalid, with_prefixes]
             .iter()

@@ -160,8 +160,9 @@ mod tests {
         }
     }
 
+    // Covers FO-913.
     #[tokio::test]
-    async fn fo_913_each_message_carries_the_current_disk_latency() {
+    async fn each_message_carries_the_current_disk_latency() {
         let scaler = Arc::new(TimeoutScaler::new(Timing::default()));
         let in_flight = Arc::new(InFlight::default());
         let requests = stream::iter([request(), request()]);
@@ -185,8 +186,9 @@ mod tests {
         assert_eq!(in_flight.sizes.lock().len(), 2);
     }
 
+    // Covers FO-913.
     #[tokio::test]
-    async fn fo_913_request_on_an_idle_stream_gets_the_full_timeout() {
+    async fn request_on_an_idle_stream_gets_the_full_timeout() {
         let limit = Duration::from_millis(400);
         let in_flight = InFlight::default();
         let (sender, receiver) = mpsc::channel::<Result<(), Status>>(1);

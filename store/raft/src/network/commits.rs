@@ -44,7 +44,8 @@ mod tests {
 
     #[test]
     fn only_the_start_of_a_series_is_sent_unless_the_follower_is_watched() {
-        let (mut notifications, mut now) = (CommitNotifications::default(), Instant::now());
+        let mut notifications = CommitNotifications::default();
+        let mut now = Instant::now();
         let is_watched = Arc::clone(&notifications.is_watched);
         let mut admit_after = |pause| {
             now += pause;

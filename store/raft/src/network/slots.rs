@@ -102,10 +102,8 @@ mod tests {
         // An ended stream frees its slot. Each caller and kind has a separate limit.
         drop(taken.remove(3));
         taken.push(slots.acquire("b", StreamKind::Append));
-        let (other, snapshot) = (
-            slots.acquire("c", StreamKind::Append),
-            slots.acquire("b", StreamKind::Snapshot),
-        );
+        let other = slots.acquire("c", StreamKind::Append);
+        let snapshot = slots.acquire("b", StreamKind::Snapshot);
         assert!(taken.iter().all(|slot| !slot.cancel.is_cancelled()));
         let newest = slots.acquire("b", StreamKind::Append);
         assert!(taken[0].cancel.is_cancelled() && !taken[1].cancel.is_cancelled());

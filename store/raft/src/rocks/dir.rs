@@ -363,10 +363,12 @@ mod tests {
         fs::metadata(path).unwrap().permissions().mode() & 0o7777
     }
 
+    // Covers SEC-07.
     #[test]
-    fn sec_07_data_dir_is_restricted_to_its_owner() {
+    fn data_dir_is_restricted_to_its_owner() {
         let temp = tempfile::tempdir().unwrap();
-        let (new, old) = (temp.path().join("a/new"), temp.path().join("old"));
+        let new = temp.path().join("a/new");
+        let old = temp.path().join("old");
         DataDir::open(&new).unwrap();
         assert_eq!(mode(&new), 0o700);
         fs::create_dir(&old).unwrap();

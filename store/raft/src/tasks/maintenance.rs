@@ -270,7 +270,9 @@ mod tests {
             ..NodeMetrics::default()
         };
         status.members.push(member(7, "a", false, None));
-        let (start, mut stale) = (Instant::now(), StaleLearners::default());
+
+        let start = Instant::now();
+        let mut stale = StaleLearners::default();
         assert!(stale.check(start, &status).is_empty());
         assert_eq!(
             stale.check(start + LIVENESS_WINDOW * 100, &status),
@@ -291,7 +293,9 @@ mod tests {
             lag_entries: None,
             seen_ago: Some(Duration::from_millis(seen_ms)),
         };
-        let (start, mut stale) = (Instant::now(), StaleLearners::default());
+        let start = Instant::now();
+        let mut stale = StaleLearners::default();
+
         for tenth in 0..100 {
             // The voter was last seen at the start.
             let members = vec![member(2, true, tenth * 100), member(3, false, 20)];

@@ -88,9 +88,11 @@ mod tests {
 
     #[test]
     fn a_follower_that_stays_far_behind_does_not_keep_the_whole_log() {
-        let (mut requested, mut purged) = (None, None);
+        let mut requested = None;
+        let mut purged = None;
         for last in 50..1000 {
-            let (wanted, follower) = (last - 10, last - 50);
+            let wanted = last - 10;
+            let follower = last - 50;
             requested = next_purge(Some(wanted), requested, purged).or(requested);
             if requested <= Some(follower) {
                 purged = requested;

@@ -40,7 +40,9 @@ impl Cluster {
     /// Retries a change on the current leader until it completes, and returns whether anything changed. Panics on a
     /// refusal, which would also end the CLI command.
     pub(crate) async fn complete(&self, change: &Change) -> bool {
-        let (started, mut has_changed, mut why) = (Instant::now(), false, "no leader".to_owned());
+        let started = Instant::now();
+        let mut has_changed = false;
+        let mut why = "no leader".to_owned();
         while started.elapsed() < TIMEOUT {
             for (name, running) in self
                 .nodes

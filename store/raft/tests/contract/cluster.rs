@@ -38,7 +38,8 @@ async fn committed_entries_survive_leader_failure() {
     cluster.launch(&leader).await;
     cluster.converged(100).await;
 
-    let (old, new) = (cluster.leader().await, leader);
+    let old = cluster.leader().await;
+    let new = leader;
     let transfer = &cluster.nodes[&old].node;
     until("the learner of the new term is a follower", || {
         cluster.nodes[&new].metrics().role == NodeRole::Follower
@@ -54,8 +55,9 @@ async fn committed_entries_survive_leader_failure() {
     cluster.stop().await;
 }
 
+// Covers FO-913.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn fo_913_a_node_that_is_down_is_not_dialled_in_a_loop() {
+async fn a_node_that_is_down_is_not_dialled_in_a_loop() {
     let mut cluster = Cluster::start(&["a", "b", "c"]).await;
     let down = cluster.follower(&cluster.leader().await);
     cluster.halt(&down).await;

@@ -135,7 +135,8 @@ impl Replicated for Counter {
                 detail: "format 4 is not this program's 3".into(),
             });
         } else if key == b"total" {
-            (state.total, state.chain) = (number(0), number(8));
+            state.total = number(0);
+            state.chain = number(8);
         } else if key.starts_with(BULK) {
             state.bulk.insert(key.to_vec(), value.to_vec());
         } else {

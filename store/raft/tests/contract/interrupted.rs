@@ -16,9 +16,11 @@ const RETRY_DELAY: Duration = Duration::from_millis(10);
 
 /// Retries a change on one node until it makes progress or fails.
 fn spawn_change(cluster: &Cluster, name: &str, change: &Change) -> JoinHandle<()> {
-    let (node, change) = (cluster.nodes[name].node.clone(), change.clone());
+    let node = cluster.nodes[name].node.clone();
+    let change = change.clone();
     tokio::spawn(async move {
-        let (started, before) = (Instant::now(), node.metrics_now().last_log);
+        let started = Instant::now();
+        let before = node.metrics_now().last_log;
         while started.elapsed() < TIMEOUT {
             let result = node.change_members(&change, false).await;
             let metrics = node.metrics_now();
@@ -66,7 +68,8 @@ async fn kill_leader_during(
     change: &Change,
     n: u64,
 ) -> Option<usize> {
-    let (running, mut names) = (&cluster.nodes[leader], cluster.others(leader));
+    let running = &cluster.nodes[leader];
+    let mut names = cluster.others(leader);
     names.retain(|name| cluster.nodes[name].metrics().is_voter());
     let others = || names.iter().map(|name| &cluster.nodes[name]);
     let term = running.metrics().term;
@@ -74,6 +77,7 @@ async fn kill_leader_during(
         running.metrics().role != NodeRole::Leader
             || others().any(|node| node.metrics().term > term)
     };
+
     // A leader that is blocked in `apply` still commits, but takes no second step.
     let (resume, pause) = mpsc::channel();
     running.counter.lock().pause = Some(pause);
@@ -88,6 +92,7 @@ async fn kill_leader_during(
     })
     .await;
     proposal.abort();
+
     let first = running.node.metrics_now().last_log.map(|index| index + 1);
     let call = spawn_change(cluster, leader, change);
     let is_disturbed = || is_deposed() || call.is_finished();
@@ -101,6 +106,7 @@ async fn kill_leader_during(
         call.abort();
         return None;
     }
+
     cluster
         .others(leader)
         .iter()
@@ -110,6 +116,7 @@ async fn kill_leader_during(
         call.is_finished() || running.metrics().last_log > first
     })
     .await;
+
     call.abort();
     cluster.halt(leader).await;
     Some(sets)
@@ -229,7 +236,8 @@ async fn a_node_is_added_and_promoted_though_a_leader_dies_in_each_step() {
         heal_and_restart(cluster, &first).await;
         cluster.converged(2).await;
 
-        let (second, promote) = (cluster.leader().await, Change::Promote("d".into()));
+        let second = cluster.leader().await;
+        let promote = Change::Promote("d".into());
         assert_eq!(kill_leader_during(cluster, &second, &promote, 2).await?, 1);
         cluster.complete(&promote).await;
         // Three of four are a quorum only if `d` votes.
@@ -358,7 +366,8 @@ async fn one_of_five_is_replaced_though_the_leader_dies_in_the_joint_configurati
         // The first step of a replacement.
         cluster.complete(&Change::Add(successor.clone())).await;
         cluster.converged(1).await;
-        let (leader, replace) = (cluster.leader().await, Change::Replace(lost, successor));
+        let leader = cluster.leader().await;
+        let replace = Change::Replace(lost, successor);
         assert_eq!(kill_leader_during(cluster, &leader, &replace, 1).await?, 2);
         cluster.complete(&replace).await;
         cluster.propose(2).await;

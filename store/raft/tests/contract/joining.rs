@@ -26,17 +26,17 @@ async fn fill_and_purge(cluster: &Cluster) -> u64 {
             .commit([BULK, &vec![row; ROW_BYTES]].concat().into())
             .await;
     }
-    let (last, total) = (
-        cluster.nodes[&cluster.leader().await]
-            .node
-            .metrics_now()
-            .last_log,
-        50,
-    );
+
+    let last = cluster.nodes[&cluster.leader().await]
+        .node
+        .metrics_now()
+        .last_log;
+    let total = 50;
     for n in 0..total {
         cluster.propose(n).await;
     }
     cluster.converged(total).await;
+
     for node in cluster.nodes.values() {
         node.node.snapshot().await.unwrap();
         node.until("the large entries are purged", |node| {

@@ -102,10 +102,9 @@ async fn replaced_node_with_its_old_disk_stops_and_suggests_rejoin() {
     cluster.propose(0).await;
     let leader = cluster.leader().await;
     let replaced = cluster.follower(&leader);
-    let (data, aside) = (
-        cluster.data_dir(&replaced),
-        cluster.dir.path().join("aside"),
-    );
+    let data = cluster.data_dir(&replaced);
+    let aside = cluster.dir.path().join("aside");
+
     cluster.halt(&replaced).await;
     fs::rename(&data, &aside).unwrap();
     cluster.launch(&replaced).await;
@@ -115,6 +114,7 @@ async fn replaced_node_with_its_old_disk_stops_and_suggests_rejoin() {
     cluster.settled().await;
     cluster.propose(1).await;
     cluster.converged(2).await;
+
     cluster.halt(&replaced).await;
     fs::remove_dir_all(&data).unwrap();
     fs::rename(&aside, &data).unwrap();
@@ -126,6 +126,7 @@ async fn replaced_node_with_its_old_disk_stops_and_suggests_rejoin() {
         reason.contains("was replaced") && reason.contains("--rejoin"),
         "{reason}"
     );
+
     cluster.nodes.remove(&replaced).unwrap().stop().await;
     let mut config = cluster.config(&replaced);
     config.on_damage = OnDamage::Rejoin;

@@ -62,7 +62,8 @@ impl TestNetwork {
     }
 
     pub(crate) fn connector(&self, from: &str) -> Connector {
-        let (network, from) = (self.clone(), from.to_owned());
+        let network = self.clone();
+        let from = from.to_owned();
         Arc::new(move |node: &NodeAddress| {
             let endpoint =
                 Endpoint::from_shared(format!("http://{}", node.address)).map_err(|error| {
@@ -71,12 +72,15 @@ impl TestNetwork {
                         detail: error.to_string(),
                     }
                 })?;
-            let (network, address) = (network.clone(), node.address.clone());
+
+            let network = network.clone();
+            let address = node.address.clone();
             let route = (from.clone(), node.name.clone());
             let connect = tower::service_fn(move |_| {
                 network.dialled.fetch_add(1, Ordering::Relaxed);
-                let (mut cut, address, route) =
-                    (network.cut.subscribe(), address.clone(), route.clone());
+                let mut cut = network.cut.subscribe();
+                let address = address.clone();
+                let route = route.clone();
                 let limit = network
                     .limits
                     .lock()
@@ -84,18 +88,22 @@ impl TestNetwork {
                     .get(&route.1)
                     .copied()
                     .unwrap_or(u64::MAX);
-                let (exhausted, slow) = (Arc::clone(&network.exhausted), Arc::clone(&network.slow));
+                let exhausted = Arc::clone(&network.exhausted);
+                let slow = Arc::clone(&network.slow);
+
                 async move {
                     if cut.borrow().contains(&route) {
                         return Err(std::io::Error::from(std::io::ErrorKind::HostUnreachable));
                     }
+
                     let mut far = TcpStream::connect(&address).await?;
                     far.set_nodelay(true)?;
                     let (near, middle) = tokio::io::duplex(1 << 16);
                     tokio::spawn(async move {
                         let (sent, mut responses) = tokio::io::split(middle);
-                        let (mut sent, (mut from_far, mut to_far)) =
-                            (sent.take(limit), far.split());
+                        let mut sent = sent.take(limit);
+                        let (mut from_far, mut to_far) = far.split();
+
                         let forward = async {
                             let mut buffer = [0; 8192];
                             while let Ok(length @ 1..) = sent.read(&mut buffer).await

@@ -86,8 +86,9 @@ async fn expect_stop(cluster: &Cluster, name: &str, expected: &str) {
     );
 }
 
+// Covers R11.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn r11_the_election_waits_for_the_node_with_the_committed_entries() {
+async fn the_election_waits_for_the_node_with_the_committed_entries() {
     let (mut cluster, committed) = only_a_is_current().await;
     block(&mut cluster, committed).await;
     cluster.launch("a").await;
@@ -102,8 +103,9 @@ async fn r11_the_election_waits_for_the_node_with_the_committed_entries() {
     cluster.stop().await;
 }
 
+// Covers R11.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn r11_neither_timeouts_nor_a_transfer_end_a_blocked_election() {
+async fn neither_timeouts_nor_a_transfer_end_a_blocked_election() {
     let (mut cluster, committed) = only_a_is_current().await;
     block(&mut cluster, committed).await;
     let highest_term = || {
@@ -128,8 +130,9 @@ async fn r11_neither_timeouts_nor_a_transfer_end_a_blocked_election() {
     cluster.stop().await;
 }
 
+// Covers R11.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn r11_a_peer_that_cannot_win_still_blocks_an_outdated_candidate() {
+async fn a_peer_that_cannot_win_still_blocks_an_outdated_candidate() {
     let (mut cluster, _) = only_a_is_current().await;
     // `a` is too slow to stand, and only the reverted node can reach it.
     let mut config = cluster.config("a");
@@ -150,8 +153,9 @@ async fn r11_a_peer_that_cannot_win_still_blocks_an_outdated_candidate() {
     cluster.stop().await;
 }
 
+// Covers R11.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn r11_entries_that_no_node_has_do_not_block_elections() {
+async fn entries_that_no_node_has_do_not_block_elections() {
     let (mut cluster, committed) = only_a_is_current().await;
     block(&mut cluster, committed).await;
     put_back(&cluster, "a");
@@ -164,8 +168,9 @@ async fn r11_entries_that_no_node_has_do_not_block_elections() {
     cluster.stop().await;
 }
 
+// Covers R11.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn r11_a_node_stops_if_the_others_have_overwritten_its_committed_entries() {
+async fn a_node_stops_if_the_others_have_overwritten_its_committed_entries() {
     let (mut cluster, _) = only_a_is_current().await;
     // Without a witness, nothing reveals the loss. Elect until the term is above that of `a`.
     cluster.launch("a").await;
@@ -190,8 +195,9 @@ async fn r11_a_node_stops_if_the_others_have_overwritten_its_committed_entries()
     cluster.stop().await;
 }
 
+// Covers R11.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn r11_a_reverted_follower_catches_up_from_the_log_or_a_snapshot() {
+async fn a_reverted_follower_catches_up_from_the_log_or_a_snapshot() {
     let mut cluster = Cluster::start(&["a", "b", "c"]).await;
     for payloads in [0..30, 30..300] {
         let reverted = cluster.follower(&cluster.leader().await);
@@ -210,15 +216,18 @@ async fn r11_a_reverted_follower_catches_up_from_the_log_or_a_snapshot() {
 }
 
 /// A process cannot be rewound here, so the test gives a follower the entry that the leader has "forgotten".
+// Covers R11.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn r11_a_leader_reverted_with_its_memory_stops() {
+async fn a_leader_reverted_with_its_memory_stops() {
     for is_deposed in [false, true] {
         let mut cluster = Cluster::start(&["a", "b", "c"]).await;
         cluster.propose(0).await;
         cluster.converged(1).await;
+
         let leader = cluster.leader().await;
         let own = cluster.nodes[&leader].metrics();
-        let (term, index) = (own.term, own.last_log.unwrap());
+        let term = own.term;
+        let index = own.last_log.unwrap();
         let mut entry = v1::RaftEntry {
             format: 1,
             term,
@@ -227,6 +236,7 @@ async fn r11_a_leader_reverted_with_its_memory_stops() {
             checksum: 0,
         };
         entry.checksum = crc32fast::hash(&prost::Message::encode_to_vec(&entry));
+
         let follower = own
             .members
             .iter()
@@ -243,6 +253,7 @@ async fn r11_a_leader_reverted_with_its_memory_stops() {
         } else {
             (old, follower)
         };
+
         let request = v1::RaftAppendRequest {
             call: Some(call(to.raft_id, &from.node.name)),
             ballot: Some(v1::RaftBallot {
@@ -257,6 +268,7 @@ async fn r11_a_leader_reverted_with_its_memory_stops() {
         let mut client = until_connected(&to.node.address).await;
         let _responses = client.append(futures::stream::iter([request])).await;
         expect_stop(&cluster, &leader, "while it was the leader").await;
+
         cluster.halt(&leader).await;
         cluster.propose(1).await;
         cluster.stop().await;

@@ -72,13 +72,14 @@ fn encode(changes: &[Change]) -> Vec<Block> {
 
 /// Writes as release 0.2.0 does, and returns the mark that it found.
 fn write_legacy(path: &Path, changes: &[Change], mark: &HistoryMark) -> HistoryMark {
-    let (db, mut batch) = (HistoryDb::open(path).unwrap(), HistoryBatch::default());
-    let (meta, column) = (db.meta().unwrap(), db.changes().unwrap());
+    let db = HistoryDb::open(path).unwrap();
+    let mut batch = HistoryBatch::default();
+    let meta = db.meta().unwrap();
+    let column = db.changes().unwrap();
+
     for change in changes {
-        let (key, holder) = (
-            ChangeId::of(change).key(Table::LegacyChanges),
-            change.holder.as_ref().unwrap(),
-        );
+        let key = ChangeId::of(change).key(Table::LegacyChanges);
+        let holder = change.holder.as_ref().unwrap();
         let mut index = |table: Table, one: &[u8], two: &[u8]| {
             batch.put(
                 column,
@@ -110,6 +111,7 @@ fn write_legacy(path: &Path, changes: &[Change], mark: &HistoryMark) -> HistoryM
             .encode_to_vec(),
         );
     }
+
     let found = meta.get(b"mark").unwrap().unwrap_or_default();
     batch.put(meta, b"mark", &mark.encode_to_vec());
     db.write(batch, true).unwrap();
@@ -128,17 +130,17 @@ fn compare(db: &Database, model: &BTreeMap<ChangeId, Change>, random: &mut Rando
         db.scan_subject(subject, 0, visit).unwrap();
         assert_eq!(wanted.next(), None, "{subject:?}");
     };
-    let (prefix, duid) = (
-        Prefix {
-            address: vec![random.below(20); 16],
-            length_bits: 64,
-        },
-        [random.below(20); 3],
-    );
+
+    let prefix = Prefix {
+        address: vec![random.below(20); 16],
+        length_bits: 64,
+    };
+    let duid = [random.below(20); 3];
     check(Subject::Prefix(&prefix), &|_, holder| {
         holder.prefix.as_ref() == Some(&prefix)
     });
     check(Subject::Client(&duid), &|_, holder| holder.duid == duid);
+
     let port = random.below(26);
     check(Subject::Alias(&[b'A' + port]), &|change, holder| {
         change.kind() != ChangeKind::Renewed
@@ -147,6 +149,7 @@ fn compare(db: &Database, model: &BTreeMap<ChangeId, Change>, random: &mut Rando
                 .as_ref()
                 .is_some_and(|path| path.interface_id == [b'a' + port])
     });
+
     let from = *model
         .keys()
         .nth(model.len() * usize::from(random.below(100)) / 100)
@@ -165,7 +168,8 @@ fn compare(db: &Database, model: &BTreeMap<ChangeId, Change>, random: &mut Rando
 
 #[test]
 fn agrees_with_a_model_through_upgrade_replay_backfill_restart_and_retention() {
-    let (dir, mut random) = (tempfile::tempdir().unwrap(), Random(1));
+    let dir = tempfile::tempdir().unwrap();
+    let mut random = Random(1);
     let mut entry = |index: u64| -> Vec<Change> {
         // The places of a very large entry share index locations.
         let (len, step) = [(70, 1), (6, 1024)]

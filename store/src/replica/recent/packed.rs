@@ -96,11 +96,9 @@ fn fields(lease: &Lease) -> Fields<'_> {
         0,
         0,
     ];
+    let high = (lease.prefix.bits() >> 64) as u64;
     #[expect(clippy::cast_possible_truncation, reason = "both halves are kept")]
-    let (high, low) = (
-        (lease.prefix.bits() >> 64) as u64,
-        lease.prefix.bits() as u64,
-    );
+    let low = lease.prefix.bits() as u64;
 
     let mut numbers = [0; NUMBERS];
     numbers[..HEADER_NUMBERS].copy_from_slice(&[
@@ -183,7 +181,8 @@ mod tests {
 
     #[test]
     fn changes_round_trip_except_for_the_old_times_of_a_renewal() {
-        let (mut changes, mut expected) = (Vec::new(), Vec::new());
+        let mut changes = Vec::new();
+        let mut expected = Vec::new();
         for seed in 0..200 {
             let moved = Lease {
                 extra: Some(LeaseExtra::new(None, true, None)),
@@ -212,6 +211,7 @@ mod tests {
                 });
             }
         }
+
         assert_eq!(
             PackedChanges::new(&changes).unpack().collect::<Vec<_>>(),
             expected

@@ -13,7 +13,8 @@ use crate::replica::{Replica, SharedReplica};
 fn row(n: u32) -> (Vec<u8>, Vec<u8>) {
     let [address, peer] = [0x2001_0db8_u128, 0xfe80_0000]
         .map(|high| (high << 96 | u128::from(n)).to_be_bytes().to_vec());
-    let (number, port) = (n.to_be_bytes(), format!("port-{n:07}"));
+    let number = n.to_be_bytes();
+    let port = format!("port-{n:07}");
     let chain = [
         &[12; 18][..],
         &peer,
@@ -22,6 +23,7 @@ fn row(n: u32) -> (Vec<u8>, Vec<u8>) {
         &[0, 18, 0, 12],
         port.as_bytes(),
     ];
+
     let lease = v1::Lease {
         prefix: Some(v1::Prefix {
             address: address.clone(),
@@ -46,6 +48,7 @@ fn row(n: u32) -> (Vec<u8>, Vec<u8>) {
         }),
         ..Default::default()
     };
+
     ([&[7][..], &address, &[128]].concat(), lease.encode_to_vec())
 }
 

@@ -116,8 +116,10 @@ mod tests {
 
     #[tokio::test]
     async fn streams_and_pages_have_the_same_leases_however_much_is_indexed() {
-        let (replica, all) = (replica_with(640), v1::ListLeasesRequest::default);
+        let replica = replica_with(640);
+        let all = v1::ListLeasesRequest::default;
         let after = |n| Some(address(n).into());
+
         loop {
             expect(&replica, all(), 0..640).await;
             expect(

@@ -295,7 +295,8 @@ mod tests {
 
     #[test]
     fn a_search_resumes_in_bounded_steps_after_the_index_is_reset() {
-        let (replica, mut read) = (replica_with(2000), 0);
+        let replica = replica_with(2000);
+        let mut read = 0;
         let mut position = Some(RecordKey::Lease(Prefix::address(0x2001_0db8 << 96 | 500)));
         while let Some(after) = position {
             let (records, next) = replica.lock().candidates(after, Some(&[b"pc-1000"]));
@@ -307,7 +308,8 @@ mod tests {
 
     #[tokio::test]
     async fn leases_added_to_a_built_index_are_found_without_rebuilding_for_each() {
-        let (replica, mut leases) = (replica_with(0), 0_u32);
+        let replica = replica_with(0);
+        let mut leases = 0_u32;
         for (added, is_rebuilt) in [(1, false), (100, false), (200, true), (1, false)] {
             assert_eq!(count(&replica, &format!("pc-{leases}")).await, 0);
             {

@@ -117,7 +117,9 @@ mod tests {
         let advice = |nodes, frontends| {
             mixed_releases(&of("s", nodes), &of("f", frontends)).unwrap_or_default()
         };
-        let (old, new) = ("0.9.0", "0.10.0");
+
+        let old = "0.9.0";
+        let new = "0.10.0";
         assert_eq!(advice([old, old], [old, old]), "");
         assert_eq!(
             advice([new, old], [old, old]),

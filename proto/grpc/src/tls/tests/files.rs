@@ -102,7 +102,8 @@ fn a_key_of_another_certificate_is_refused() {
 #[test]
 fn certificate_from_another_ca_is_refused() {
     let mut files = TestCa::new().issue("berlin", Role::Store, "gone").files;
-    let (mut ours, mut theirs) = (TestCa::new(), TestCa::new());
+    let mut ours = TestCa::new();
+    let mut theirs = TestCa::new();
     assert!(matches!(Material::load(&files), Err(TlsError::Read { .. })));
     files = ours.issue("berlin", Role::Store, "s").files;
     files.ca = theirs.issue("berlin", Role::Store, "s").files.ca;

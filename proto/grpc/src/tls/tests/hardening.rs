@@ -28,8 +28,9 @@ impl Health for HangingService {
     }
 }
 
+// Covers SEC-11.
 #[tokio::test]
-async fn sec_11_concurrent_calls_are_limited_per_connection() {
+async fn concurrent_calls_are_limited_per_connection() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let incoming = listen(
         listener,

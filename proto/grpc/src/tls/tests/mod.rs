@@ -143,8 +143,9 @@ async fn assert_refused(server: &Server, files: &TlsFiles, client_error: &str, s
     assert_eq!(server.stats.accepted(), 0);
 }
 
+// Covers FO-301.
 #[tokio::test]
-async fn fo_301_the_right_role_passes_and_the_handler_knows_the_caller() {
+async fn the_right_role_passes_and_the_handler_knows_the_caller() {
     let mut ca = TestCa::new();
     let server = serve_store(&mut ca).await;
     let admin = ca.issue("berlin", Role::Admin, "ada").files;
@@ -154,8 +155,9 @@ async fn fo_301_the_right_role_passes_and_the_handler_knows_the_caller() {
     assert_eq!(server.stats.accepted(), 2);
 }
 
+// Covers FO-301.
 #[tokio::test]
-async fn fo_301_a_wrong_role_is_refused_by_the_handler() {
+async fn a_wrong_role_is_refused_by_the_handler() {
     let mut ca = TestCa::new();
     let server = serve_store(&mut ca).await;
     let viewer = ca.issue("berlin", Role::Viewer, "vic").files;
@@ -167,8 +169,9 @@ async fn fo_301_a_wrong_role_is_refused_by_the_handler() {
     );
 }
 
+// Covers FO-301.
 #[tokio::test]
-async fn fo_301_a_wrong_cluster_is_refused() {
+async fn a_wrong_cluster_is_refused() {
     let mut ca = TestCa::new();
     let server = serve_store(&mut ca).await;
     let outsider = ca.issue("paris", Role::Admin, "ada").files;
@@ -181,9 +184,11 @@ async fn fo_301_a_wrong_cluster_is_refused() {
     .await;
 }
 
+// Covers FO-301.
 #[tokio::test]
-async fn fo_301_unknown_ca_is_refused_by_both_sides() {
-    let (mut ours, mut theirs) = (TestCa::new(), TestCa::named("another authority"));
+async fn unknown_ca_is_refused_by_both_sides() {
+    let mut ours = TestCa::new();
+    let mut theirs = TestCa::named("another authority");
     let server = serve_store(&mut ours).await;
     let mut outsider = theirs.issue("berlin", Role::Admin, "ada").files;
     let status = call(&dial(&server, &outsider, berlin())).await.unwrap_err();
@@ -207,9 +212,11 @@ async fn fo_301_unknown_ca_is_refused_by_both_sides() {
     .await;
 }
 
+// Covers FO-301.
 #[tokio::test]
-async fn fo_301_different_ca_with_same_name_is_refused() {
-    let (mut ours, mut theirs) = (TestCa::new(), TestCa::new());
+async fn different_ca_with_same_name_is_refused() {
+    let mut ours = TestCa::new();
+    let mut theirs = TestCa::new();
     let server = serve_store(&mut ours).await;
     let outsider = theirs.issue("berlin", Role::Admin, "ada").files;
     let status = call(&dial(&server, &outsider, berlin())).await.unwrap_err();
@@ -227,8 +234,9 @@ async fn fo_301_different_ca_with_same_name_is_refused() {
     );
 }
 
+// Covers FO-301, FO-303.
 #[tokio::test]
-async fn fo_301_fo_303_a_revoked_certificate_is_refused_though_the_list_is_stale() {
+async fn a_revoked_certificate_is_refused_though_the_list_is_stale() {
     let mut ca = TestCa::new();
     let server = serve_store(&mut ca).await;
     let admin = ca.issue("berlin", Role::Admin, "ada");
@@ -242,8 +250,9 @@ async fn fo_301_fo_303_a_revoked_certificate_is_refused_though_the_list_is_stale
     .await;
 }
 
+// Covers FO-301.
 #[tokio::test]
-async fn fo_301_cas_with_same_name_revoke_independently() {
+async fn cas_with_same_name_revoke_independently() {
     let mut cas = [TestCa::new(), TestCa::new()];
     let store = cas[0].issue("berlin", Role::Store, "store-1").files;
     let admins = cas.each_mut().map(|ca| {
@@ -269,8 +278,9 @@ async fn fo_301_cas_with_same_name_revoke_independently() {
     }
 }
 
+// Covers FO-301.
 #[tokio::test]
-async fn fo_301_a_revoked_server_is_refused_by_the_client() {
+async fn a_revoked_server_is_refused_by_the_client() {
     let mut ca = TestCa::new();
     let store = ca.issue("berlin", Role::Store, "store-1");
     let server = serve(
@@ -289,8 +299,9 @@ async fn fo_301_a_revoked_server_is_refused_by_the_client() {
     );
 }
 
+// Covers FO-301.
 #[tokio::test]
-async fn fo_301_an_expired_certificate_is_refused() {
+async fn an_expired_certificate_is_refused() {
     let mut ca = TestCa::new();
     let server = serve_store(&mut ca).await;
     let admin = ca
@@ -323,8 +334,9 @@ impl ResolvesClientCert for NoCertificate {
     }
 }
 
+// Covers FO-109, FO-302.
 #[tokio::test]
-async fn fo_109_fo_302_a_client_without_a_certificate_is_refused() {
+async fn a_client_without_a_certificate_is_refused() {
     let mut ca = TestCa::new();
     let server = serve_store(&mut ca).await;
     let admin = ca.issue("berlin", Role::Admin, "ada").files;
@@ -343,8 +355,9 @@ async fn fo_109_fo_302_a_client_without_a_certificate_is_refused() {
     assert!(server.refusal().await.contains("presented no certificate"));
 }
 
+// Covers FO-301.
 #[tokio::test]
-async fn fo_301_client_refuses_unexpected_server() {
+async fn client_refuses_unexpected_server() {
     let mut ca = TestCa::new();
     let server = serve_store(&mut ca).await;
     let admin = ca.issue("berlin", Role::Admin, "ada").files;
@@ -433,8 +446,9 @@ async fn new_certificates_and_crls_apply_to_next_connection() {
     assert_eq!(call(&new).await.unwrap(), "ada");
 }
 
+// Covers FO-304.
 #[tokio::test]
-async fn fo_304_garbage_and_half_open_connections_do_not_starve_a_real_peer() {
+async fn garbage_and_half_open_connections_do_not_starve_a_real_peer() {
     let mut ca = TestCa::new();
     let files = ca.issue("berlin", Role::Store, "store-1").files;
     let limits = ConnectionLimits {
@@ -457,8 +471,9 @@ async fn fo_304_garbage_and_half_open_connections_do_not_starve_a_real_peer() {
     drop(held);
 }
 
+// Covers FO-304, SEC-11.
 #[tokio::test]
-async fn fo_304_sec_11_a_silent_connection_is_closed_in_time_and_garbage_at_once() {
+async fn a_silent_connection_is_closed_in_time_and_garbage_at_once() {
     let mut ca = TestCa::new();
     let files = ca.issue("berlin", Role::Store, "store-1").files;
     let limits = ConnectionLimits {
@@ -476,11 +491,13 @@ async fn fo_304_sec_11_a_silent_connection_is_closed_in_time_and_garbage_at_once
     assert!(server.refusal().await.contains("does not speak TLS"));
 }
 
+// Covers SEC-11.
 #[tokio::test]
-async fn sec_11_tls_older_than_1_2_is_refused() {
+async fn tls_older_than_1_2_is_refused() {
     let mut ca = TestCa::new();
     let server = serve_store(&mut ca).await;
     let mut old = TcpStream::connect(server.address).await.unwrap();
+
     // A ClientHello of TLS 1.1 (RFC 4346 §7.4.1.2). It has signature algorithms and groups, so only its version is
     // wrong.
     let extensions = [0, 14, 0, 13, 0, 4, 0, 2, 4, 3, 0, 10, 0, 4, 0, 2, 0, 0x1d];
@@ -499,9 +516,11 @@ async fn sec_11_tls_older_than_1_2_is_refused() {
     let len = u8::try_from(hello.len()).unwrap();
     let record = [&[22, 3, 1, 0, len + 4, 1, 0, 0, len][..], &hello].concat();
     old.write_all(&record).await.unwrap();
+
     let mut answer = Vec::new();
     old.read_to_end(&mut answer).await.unwrap();
-    let (alert, protocol_version) = (21, 70);
+    let alert = 21;
+    let protocol_version = 70;
     assert_eq!(
         (answer.first(), answer.last()),
         (Some(&alert), Some(&protocol_version)),
@@ -509,8 +528,9 @@ async fn sec_11_tls_older_than_1_2_is_refused() {
     );
 }
 
+// Covers FO-304, SEC-11.
 #[tokio::test]
-async fn fo_304_sec_11_one_identity_cannot_take_all_connections() {
+async fn one_identity_cannot_take_all_connections() {
     let mut ca = TestCa::new();
     let files = ca.issue("berlin", Role::Store, "store-1").files;
     let limits = ConnectionLimits {
@@ -586,24 +606,26 @@ async fn until_refused(channel: &Channel) -> Option<Duration> {
     None
 }
 
+// Covers FO-301, FO-303.
 #[tokio::test]
-async fn fo_301_fo_303_revocation_closes_connections_but_expiry_does_not() {
+async fn revocation_closes_connections_but_expiry_does_not() {
     let mut ca = TestCa::new();
     let server = serve_store(&mut ca).await;
     let expires = now() + 5;
     let eve = ca.issue("berlin", Role::Admin, "eve");
     let ada = ca.issue_until("berlin", Role::Admin, "ada", expires);
-    let (revoked, expired) = (
-        dial(&server, &eve.files, berlin()),
-        dial(&server, &ada.files, berlin()),
-    );
+
+    let revoked = dial(&server, &eve.files, berlin());
+    let expired = dial(&server, &ada.files, berlin());
     assert_eq!(call(&revoked).await.unwrap(), "eve");
     assert_eq!(call(&expired).await.unwrap(), "ada");
+
     ca.revoke(eve.serial);
     let took = until_refused(&revoked)
         .await
         .expect("the connection is still open");
     assert!(took < Duration::from_secs(5), "{took:?}");
+
     while now() <= expires {
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
@@ -621,8 +643,9 @@ async fn fo_301_fo_303_revocation_closes_connections_but_expiry_does_not() {
     );
 }
 
+// Covers FO-301.
 #[tokio::test]
-async fn fo_301_connection_to_revoked_server_is_closed() {
+async fn connection_to_revoked_server_is_closed() {
     let mut ca = TestCa::new();
     let store = ca.issue("berlin", Role::Store, "store-1");
     // The server has no revocation list.
@@ -641,20 +664,21 @@ async fn fo_301_connection_to_revoked_server_is_closed() {
     );
 }
 
+// Covers FO-301.
 #[tokio::test]
-async fn fo_301_all_crls_apply_in_any_order() {
+async fn all_crls_apply_in_any_order() {
     let mut ca = TestCa::new();
     let server = serve_store(&mut ca).await;
-    let (eve, ada) = (
-        ca.issue("berlin", Role::Admin, "eve"),
-        ca.issue("berlin", Role::Admin, "ada"),
-    );
+    let eve = ca.issue("berlin", Role::Admin, "eve");
+    let ada = ca.issue("berlin", Role::Admin, "ada");
+
     let crl = ca.path().join("crl.pem");
     let older = std::fs::read_to_string(&crl).unwrap();
     ca.revoke(eve.serial);
     let newer = std::fs::read_to_string(&crl).unwrap();
     // Include a list from another CA with the same name.
     let foreign = std::fs::read_to_string(TestCa::new().path().join("crl.pem")).unwrap();
+
     for lists in [
         [&older, &newer, &foreign],
         [&newer, &foreign, &older],
@@ -675,14 +699,16 @@ async fn fo_301_all_crls_apply_in_any_order() {
             "ada"
         );
     }
+
     // A file with only unknown CAs' lists is rejected, and both sides keep their old lists.
     let opened_before = dial(&server, &ada.files, berlin());
     std::fs::write(&crl, [foreign.as_str(), &foreign].concat()).unwrap();
     assert_eq!(call(&opened_before).await.unwrap(), "ada");
 }
 
+// Covers FO-306.
 #[tokio::test]
-async fn fo_306_plain_text_works_on_loopback_only() {
+async fn plain_text_works_on_loopback_only() {
     let server = serve(&Security::InsecureLoopback, ConnectionLimits::default()).await;
     let plain = channel(
         &server.address.to_string(),

@@ -47,10 +47,9 @@ fn host(mask: u32) -> v1::Host {
 
 fn reservation(mask: u32) -> v1::Reservation {
     use v1::reservation::Access::{OnlyDuid, Open, PausedDuid};
-    let (prefix, duid) = (
-        Some(v1::Prefix::from(Prefix::address(mask.into()))),
-        vec![1; 10],
-    );
+
+    let prefix = Some(v1::Prefix::from(Prefix::address(mask.into())));
+    let duid = vec![1; 10];
     let binding = Some(v1::BindingKey {
         link: 1,
         duid: duid.clone(),
@@ -63,6 +62,7 @@ fn reservation(mask: u32) -> v1::Reservation {
         state: 1,
         ..Default::default()
     };
+
     v1::Reservation {
         holder: None,
         prefix,

@@ -135,8 +135,9 @@ fn moved(network: &v1::Network, before: &v1::Network) -> u128 {
     moved
 }
 
+// Covers PD-14.
 #[test]
-fn pd_14_a_pool_that_grows_or_shrinks_leaves_addresses_with_their_servers() {
+fn a_pool_that_grows_or_shrinks_leaves_addresses_with_their_servers() {
     // The store preserves the active range size.
     let ending_at = |last| {
         let mut network = configured(&names(3), 4, last);
@@ -168,8 +169,9 @@ fn pd_14_a_pool_that_grows_or_shrinks_leaves_addresses_with_their_servers() {
     );
 }
 
+// Covers FO-102.
 #[test]
-fn fo_102_auto_section_is_validated() {
+fn auto_section_is_validated() {
     let wrong = |change: &dyn Fn(&mut v1::Network)| {
         let mut network = configured(&names(2), 4, 4095);
         change(&mut network);
@@ -206,6 +208,7 @@ proptest! {
         let all = names(7);
         let network = configured(&all, shards, 65_535);
         let mut concrete: Option<v1::Network> = None;
+
         for set in sets {
             let usable: Vec<String> = set.iter().map(|n| all[*n].clone()).collect();
             let usable_set: BTreeSet<String> = usable.iter().cloned().collect();
@@ -220,7 +223,8 @@ proptest! {
                     let set = |r: &v1::Relationship| {
                         [r.primary.clone(), r.secondary.clone()].into_iter().filter(|f| !f.is_empty()).collect::<BTreeSet<_>>()
                     };
-                    let (old, new) = (set(old), set(new));
+                    let old = set(old);
+                    let new = set(new);
                     prop_assert!(new.difference(&old).count() <= 1 && new.intersection(&old).count() >= 1);
                 }
                 now = next;

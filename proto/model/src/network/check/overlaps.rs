@@ -202,8 +202,9 @@ mod tests {
 
     proptest! {
         /// Compares the check with a brute-force pairwise search.
+        // Covers PD-11, FO-102.
         #[test]
-        fn pd_11_fo_102_all_overlaps_are_detected(
+        fn all_overlaps_are_detected(
             links in prop::collection::vec(prop::collection::vec(prefix(), 0..5), 1..5),
             delegated in prop::collection::vec((0u128..64, 0u128..4), 0..4),
         ) {
@@ -235,7 +236,8 @@ mod tests {
         ) {
             let is_on_link = |at: u128| prefixes.iter().any(|prefix| prefix.contains(Prefix::address(BASE | at << 32)));
             let inside = (first..=first + more).all(is_on_link);
-            let (first, last) = (BASE | first << 32, BASE | (first + more) << 32);
+            let last = BASE | (first + more) << 32;
+            let first = BASE | first << 32;
             let found = errors(network(vec![prefixes], vec![(v1::IaKind::Na, first, last, 128)]));
             prop_assert_eq!(found.is_empty(), inside);
         }

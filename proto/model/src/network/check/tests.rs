@@ -182,10 +182,8 @@ fn pool_without_bounds_ignores_class_lifetimes() {
 fn large_pool_mclt_defaults_to_valid_lifetime_capped_at_a_year() {
     let with = |valid: u32| {
         pool(|pool| {
-            (pool.first, pool.last) = (
-                bytes("2001:db8:1::"),
-                bytes("2001:db8:1::ffff:ffff:ffff:ffff"),
-            );
+            pool.first = bytes("2001:db8:1::");
+            pool.last = bytes("2001:db8:1::ffff:ffff:ffff:ffff");
             pool.valid_lifetime_secs = valid;
         })
         .map(|pool| pool.mclt)
@@ -205,12 +203,15 @@ fn large_pool_mclt_defaults_to_valid_lifetime_capped_at_a_year() {
 fn a_pool_that_grows_keeps_its_range_size_unless_there_would_be_too_many_ranges() {
     let with = |last: &str, range_bits| {
         let mut wire = wire();
-        (wire.pools[0].last, wire.pools[0].range_bits) = (bytes(last), range_bits);
+        wire.pools[0].last = bytes(last);
+        wire.pools[0].range_bits = range_bits;
         wire
     };
+
     let mut active = with("2001:db8:1::100", None);
     fill_defaults(&mut active);
     assert_eq!(active.pools[0].range_bits, Some(0));
+
     let kept = |mut grown: v1::Network| {
         keep_range_sizes(&mut grown, Some(&active));
         fill_defaults(&mut grown);
@@ -228,10 +229,12 @@ fn a_pool_that_grows_keeps_its_range_size_unless_there_would_be_too_many_ranges(
         Some(4),
         "explicit size"
     );
+
     let mut another = with("2001:db8:1::200", None);
     another.pools[0].name = "another".into();
     assert_eq!(kept(another), Some(0), "renamed pool");
     assert_eq!(kept(with("2001:db8:1::4", None)), Some(0), "shrunken pool");
+
     // Shrink a very large pool to a small one.
     let mut huge = with("2001:db8:1::ffff:ffff:ffff", None);
     fill_defaults(&mut huge);
@@ -241,8 +244,9 @@ fn a_pool_that_grows_keeps_its_range_size_unless_there_would_be_too_many_ranges(
     assert_eq!(small.pools[0].range_bits, None);
 }
 
+// Covers SV-208.
 #[test]
-fn sv_208_t1_must_not_exceed_t2() {
+fn t1_must_not_exceed_t2() {
     let with = |t1_permille, t2_permille| {
         let lifetimes = v1::Lifetimes {
             t1_permille,
@@ -282,8 +286,9 @@ fn in_order_allocator_limits_range_size() {
     );
 }
 
+// Covers PD-11.
 #[test]
-fn pd_11_on_link_prefix_may_overlap_only_the_excluded_part() {
+fn on_link_prefix_may_overlap_only_the_excluded_part() {
     let with = |prefix: &str, exclude: Option<(u32, u64)>| {
         let result = checked(|wire| {
             wire.links[0].prefixes.push(on_link(prefix));
@@ -317,8 +322,9 @@ fn pd_11_on_link_prefix_may_overlap_only_the_excluded_part() {
     assert_eq!(with("2001:db8:8001::/64", None), Ok(()));
 }
 
+// Covers PD-08.
 #[test]
-fn pd_08_excluded_prefix_must_be_a_subnet_of_the_delegated_one() {
+fn excluded_prefix_must_be_a_subnet_of_the_delegated_one() {
     let with = |length_bits, subnet| {
         checked(|wire| {
             wire.pools[1].exclude = Some(v1::PrefixExclude {
@@ -430,8 +436,9 @@ fn oversized_configuration_is_refused() {
     );
 }
 
+// Covers SV-176.
 #[test]
-fn sv_176_relays_cannot_supply_reserved_options() {
+fn relays_cannot_supply_reserved_options() {
     let with = |codes: &[u32]| checked(|wire| wire.relay_supplied = codes.to_vec()).map(|_| ());
     assert_eq!(with(&[65, 23, 60_000]), Ok(()));
     for code in [1, 3, 13, 25, 66] {
@@ -449,13 +456,16 @@ fn sv_176_relays_cannot_supply_reserved_options() {
         [23, 65]
     );
     assert_eq!(codes(|wire| wire.no_relay_supplied = true), [0; 0]);
-    let both =
-        refused_when_new(|wire| (wire.no_relay_supplied, wire.relay_supplied) = (true, vec![65]));
+    let both = refused_when_new(|wire| {
+        wire.no_relay_supplied = true;
+        wire.relay_supplied = vec![65];
+    });
     assert_eq!(both, [(Item::Global, "relay_supplied")]);
 }
 
+// Covers SV-157.
 #[test]
-fn sv_157_class_test_values_must_have_valid_lengths() {
+fn class_test_values_must_have_valid_lengths() {
     use v1::ClientField as Field;
     let with = |field: Field, len| {
         let tests = vec![v1::ClientTest {
@@ -489,8 +499,9 @@ fn sv_157_class_test_values_must_have_valid_lengths() {
     }
 }
 
+// Covers SV-153.
 #[test]
-fn sv_153_new_configuration_refuses_duplicate_selectors() {
+fn new_configuration_refuses_duplicate_selectors() {
     let selector = |interface_id: &[u8], relay_id: &[u8]| v1::LinkSelector {
         interface_id: interface_id.to_vec(),
         relay_id: relay_id.to_vec(),
@@ -506,11 +517,11 @@ fn sv_153_new_configuration_refuses_duplicate_selectors() {
             });
         })
     };
-    let (one, other, both) = (
-        selector(b"a", b""),
-        selector(b"", b"aaa"),
-        selector(b"a", b"aaa"),
-    );
+
+    let one = selector(b"a", b"");
+    let other = selector(b"", b"aaa");
+    let both = selector(b"a", b"aaa");
+
     assert_eq!(
         with(vec![one.clone()], vec![one.clone()]),
         [(Item::Link(1), "select")]
@@ -566,9 +577,11 @@ fn new_configuration_refuses_special_purpose_addresses() {
     ] {
         assert_eq!(link(text), [], "{text}");
     }
+
     let delegated = |first: &str, last: &str| {
         refused_when_new(|wire| {
-            (wire.pools[1].first, wire.pools[1].last) = (bytes(first), bytes(last))
+            wire.pools[1].first = bytes(first);
+            wire.pools[1].last = bytes(last);
         })
     };
     assert_eq!(
@@ -587,9 +600,11 @@ fn new_configuration_refuses_special_purpose_addresses() {
         delegated("fe7f:ffff:ffff:ff00::", "fe7f:ffff:ffff:ff00::"),
         []
     );
+
     let addresses = refused_when_new(|wire| {
         wire.links[0].prefixes.push(on_link("fe80::/64"));
-        (wire.pools[0].first, wire.pools[0].last) = (bytes("fe80::1"), bytes("fe80::ffff"));
+        wire.pools[0].first = bytes("fe80::1");
+        wire.pools[0].last = bytes("fe80::ffff");
     });
     assert_eq!(
         addresses,

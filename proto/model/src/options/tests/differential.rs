@@ -21,8 +21,9 @@ fn dhcproto_decode(code: u16, data: &[u8]) -> DhcpOption {
     DhcpOption::decode(&mut Decoder::new(&wire)).unwrap()
 }
 
+// Covers OP-02.
 #[test]
-fn op_02_dhcproto_encodes_the_same() {
+fn dhcproto_encodes_the_same() {
     let addresses: Vec<Ipv6Addr> = vec![
         "2001:db8::1".parse().unwrap(),
         "2001:db8::2".parse().unwrap(),
@@ -74,8 +75,9 @@ fn op_02_dhcproto_encodes_the_same() {
     );
 }
 
+// Covers OP-02.
 #[test]
-fn op_02_dhcproto_decodes_encoded_names() {
+fn dhcproto_decodes_encoded_names() {
     let search = encoded("domain_search", &texts(["example.org", "a.example.org"]));
     let DhcpOption::DomainSearchList(names) = dhcproto_decode(24, &search[0]) else {
         panic!("not a search list")

@@ -155,8 +155,9 @@ impl Chooser<'_> {
     }
 }
 
+// Covers OP-02.
 #[test]
-fn op_02_nested_empty_values_round_trip() {
+fn nested_empty_values_round_trip() {
     let cases = [
         (
             "labels: len8(u8*), id: u16",
@@ -204,8 +205,9 @@ proptest! {
         ..ProptestConfig::with_cases(2000)
     })]
 
+    // Covers OP-02.
     #[test]
-    fn op_02_random_values_round_trip(
+    fn random_values_round_trip(
         ty in type_text(),
         choices in proptest::collection::vec(any::<u8>(), 0..60),
     ) {

@@ -52,8 +52,9 @@ fn ports(offset: i64, psid_length: i64, psid: i64) -> Value {
     ])
 }
 
+// Covers OP-02.
 #[test]
-fn op_02_invalid_port_parameters_are_refused() {
+fn invalid_port_parameters_are_refused() {
     let dictionary = Dictionary::default();
     let cases = [
         (
@@ -93,8 +94,9 @@ fn op_02_invalid_port_parameters_are_refused() {
     }
 }
 
+// Covers OP-02.
 #[test]
-fn op_02_raw_port_parameters_are_validated() {
+fn raw_port_parameters_are_validated() {
     let dictionary = Dictionary::default();
     for (name, value, _) in softwires(&ports(6, 4, 0x3000)) {
         let mut instance = dictionary.encode(name, &value).unwrap().swap_remove(0);
@@ -115,8 +117,9 @@ fn op_02_raw_port_parameters_are_validated() {
     }
 }
 
+// Covers OP-02.
 #[test]
-fn op_02_invalid_service_parameters_are_refused() {
+fn invalid_service_parameters_are_refused() {
     let dictionary = Dictionary::default();
     let with = |parameters: Value| {
         let resolver = [
@@ -195,8 +198,9 @@ fn strict_error(name: &str, value: &Value) -> Option<String> {
         .map(|error| error.message)
 }
 
+// Covers OP-02.
 #[test]
-fn op_02_short_location_options_cause_a_warning() {
+fn short_location_options_cause_a_warning() {
     let dictionary = Dictionary::default();
     for (code, min_len) in [(36, 3), (63, 16)] {
         assert_eq!(dictionary.warning(code, &vec![0; min_len]), None, "{code}");
@@ -208,8 +212,9 @@ fn op_02_short_location_options_cause_a_warning() {
     }
 }
 
+// Covers OP-02.
 #[test]
-fn op_02_new_configuration_refuses_unusable_prefix_lengths() {
+fn new_configuration_refuses_unusable_prefix_lengths() {
     let map_t = |mapping: &str| {
         let [_, (_, Value::Table(mut entries), _), _] = softwires(&ports(6, 4, 0x3000)) else {
             panic!()
@@ -257,8 +262,9 @@ fn op_02_new_configuration_refuses_unusable_prefix_lengths() {
     );
 }
 
+// Covers OP-02.
 #[test]
-fn op_02_border_relays_are_allowed_at_top_level() {
+fn border_relays_are_allowed_at_top_level() {
     let dictionary = Dictionary::default();
     let named = dictionary
         .encode("softwire_border_relays", &texts(["2001:db8::1"]))

@@ -133,8 +133,9 @@ fn errors_include_path_and_hint() {
     }
 }
 
+// Covers OP-01.
 #[test]
-fn op_01_reserved_codes_cannot_be_configured() {
+fn reserved_codes_cannot_be_configured() {
     let dictionary = Dictionary::default();
     for code in [
         0, 1, 3, 5, 6, 9, 11, 13, 14, 15, 18, 20, 25, 26, 37, 39, 44, 53, 66, 67, 79, 89, 91, 112,
@@ -147,8 +148,9 @@ fn op_01_reserved_codes_cannot_be_configured() {
     assert_eq!(dictionary.check(250, b"anything"), Ok(()));
 }
 
+// Covers SV-203.
 #[test]
-fn sv_203_unrequestable_codes() {
+fn only_the_listed_codes_cannot_be_requested() {
     let requestable: Vec<u16> = (0..=150).filter(|code| is_requestable(*code)).collect();
     let refused: Vec<u16> = (0..=150)
         .filter(|code| !requestable.contains(code))
@@ -172,8 +174,9 @@ fn sv_203_unrequestable_codes() {
     assert!(is_requestable(250));
 }
 
+// Covers SV-113.
 #[test]
-fn sv_113_oversized_data_is_refused() {
+fn oversized_data_is_refused() {
     let dictionary = Dictionary::default();
     assert!(dictionary.check(250, &[0; DATA_LEN_MAX]).is_ok());
     assert!(
@@ -364,8 +367,9 @@ fn unnamed_options_round_trip_by_code() {
     }
 }
 
+// Covers OP-02.
 #[test]
-fn op_02_vendor_options_are_order_independent() {
+fn vendor_options_are_order_independent() {
     let custom = |name, code, enterprise| definition(name, code, "u8", Some(enterprise));
     let definitions = [
         custom("c", 9, 7),

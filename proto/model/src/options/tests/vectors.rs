@@ -266,8 +266,9 @@ fn vectors() -> Vec<(&'static str, Value, Vec<String>)> {
     ]
 }
 
+// Covers OP-02, SV-114.
 #[test]
-fn op_02_sv_114_encodings_match_rfc_vectors() {
+fn encodings_match_rfc_vectors() {
     for (name, value, expected) in vectors() {
         let expected: Vec<Vec<u8>> = expected.iter().map(|digits| hex(digits)).collect();
         assert_eq!(encoded(name, &value), expected, "{name}");

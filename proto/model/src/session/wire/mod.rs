@@ -26,8 +26,9 @@ mod tests {
     }
 
     /// A newer peer's extra fields are ignored, but unknown values are refused rather than misinterpreted.
+    // Covers FO-110.
     #[test]
-    fn fo_110_unknown_fields_are_skipped_and_unknown_kinds_and_versions_refused() {
+    fn unknown_fields_are_skipped_and_unknown_kinds_and_versions_refused() {
         let mut bytes = hello(PROTOCOL_VERSION).encode_to_vec();
         // Field 1000, a varint.
         bytes.extend([0xc0, 0x3e, 0x07]);
@@ -53,8 +54,9 @@ mod tests {
     }
 
     /// Older releases decode an inquiry as a fetch or an empty response to one.
+    // Covers FO-110.
     #[test]
-    fn fo_110_inquiry_encoding_is_backward_compatible() {
+    fn inquiry_encoding_is_backward_compatible() {
         let binding = BindingKey {
             link: LinkId(3),
             duid: Duid::new(&[0, 3, 0, 1, 9]).unwrap(),
