@@ -1,8 +1,9 @@
 //! Connections to the store nodes that concurrent calls can share.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use tonic::transport::Channel;
 
 use crate::tls::{ExpectedServer, Security, TlsError, connector, endpoint};
@@ -29,7 +30,7 @@ impl Connections {
 
     /// Connects lazily, in the tokio runtime of the first caller. Fails if the address is invalid.
     pub fn get(&self, address: &str) -> Result<Channel, TlsError> {
-        let mut channels = self.channels.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut channels = self.channels.lock();
         if let Some(channel) = channels.get(address) {
             return Ok(channel.clone());
         }

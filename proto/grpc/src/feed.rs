@@ -1,9 +1,10 @@
 //! Client for the store's `Leases` service. Fails over between nodes and resumes interrupted watches.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::time::timeout;
 use tonic::{Code, Status, Streaming};
 
@@ -97,16 +98,13 @@ impl Feed {
     }
 
     fn nodes(&self) -> Vec<Node> {
-        self.nodes
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .clone()
+        self.nodes.lock().clone()
     }
 
     /// Adds the store nodes that this process has learned of. Returns whether any were new.
     fn add_learned(&self) -> bool {
         let mut learned = members::addresses(&[], &self.connections.security);
-        let mut nodes = self.nodes.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut nodes = self.nodes.lock();
         learned.retain(|address| nodes.iter().all(|node| node.address != *address));
         nodes.extend(learned.iter().flat_map(|address| self.connect(address)));
         !learned.is_empty()

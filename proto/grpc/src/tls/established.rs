@@ -6,9 +6,10 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use rustls::pki_types::CertificateDer;
 use tokio::time::Instant;
 
@@ -119,7 +120,7 @@ impl OpenConnections {
         limits: &ConnectionLimits,
         now: Instant,
     ) -> ConnectionPermit {
-        let mut table = self.table();
+        let mut table = self.table.lock();
 
         // Plaintext peers have no identity, so only the total limit applies.
         let own_limit = if client.identity.is_some() {
@@ -156,7 +157,7 @@ impl OpenConnections {
 
     /// Closes connections that have not sent the HTTP/2 preface in time.
     pub(super) fn close_silent(&self, now: Instant) {
-        let mut table = self.table();
+        let mut table = self.table.lock();
         let is_silent = |e: &OpenConnection| {
             e.client.handle.received() < PREFACE_LEN
                 && now.duration_since(e.since) >= PREFACE_TIMEOUT
@@ -175,7 +176,8 @@ impl OpenConnections {
 
     /// Whether any connection has not been verified against `material` yet.
     pub(super) fn needs_reverify(&self, material: &Arc<Material>) -> bool {
-        self.table()
+        self.table
+            .lock()
             .entries
             .values()
             .any(|entry| entry.needs_reverify(material))
@@ -184,7 +186,7 @@ impl OpenConnections {
     /// Verifies connections against `material` and closes those no longer trusted. Does not hold the lock while
     /// checking signatures.
     pub(super) fn reverify(&self, material: &Arc<Material>) {
-        let table = self.table();
+        let table = self.table.lock();
         let stale = table
             .entries
             .iter()
@@ -198,7 +200,7 @@ impl OpenConnections {
 
         for (key, chain) in chains {
             let distrusted = material.distrust_reason(&chain);
-            let mut table = self.table();
+            let mut table = self.table.lock();
             if let Some(reason) = distrusted {
                 table.close(key, &reason);
             } else if let Some(proof) = table
@@ -209,11 +211,6 @@ impl OpenConnections {
                 proof.verified_with = Arc::clone(material);
             }
         }
-    }
-
-    fn table(&self) -> MutexGuard<'_, Table> {
-        // Poisoning is harmless, because no panic can leave the table inconsistent.
-        self.table.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -278,7 +275,7 @@ impl Table {
 
 impl Drop for ConnectionPermit {
     fn drop(&mut self) {
-        self.connections.table().remove(self.key);
+        self.connections.table.lock().remove(self.key);
     }
 }
 
@@ -295,7 +292,8 @@ mod tests {
     impl Peer {
         fn is_open(&self, connections: &OpenConnections) -> bool {
             connections
-                .table()
+                .table
+                .lock()
                 .entries
                 .values()
                 .any(|e| Arc::ptr_eq(&e.client.handle, &self.handle))
@@ -376,7 +374,7 @@ mod tests {
                 && fifth.is_open(&connections)
         );
         drop((greedy, fifth, second, third));
-        let table = connections.table();
+        let table = connections.table.lock();
         assert_eq!((table.entries.len(), table.counts.len()), (1, 1));
     }
 
@@ -402,7 +400,7 @@ mod tests {
             })
             .collect();
         assert!(session.is_open(&connections));
-        assert_eq!(connections.table().entries.len(), 8);
+        assert_eq!(connections.table.lock().entries.len(), 8);
         assert!(idle[99].is_open(&connections) && !idle[0].is_open(&connections));
     }
 

@@ -1,8 +1,9 @@
 //! TLS for the HTTP port, where client certificates are optional and the operator may supply the server's.
 
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use rustls::ServerConfig;
 use rustls::crypto::ring;
 use rustls::sign::CertifiedKey;
@@ -84,10 +85,7 @@ impl Https {
 
     /// The configuration for one handshake.
     pub fn config(&self) -> Result<Arc<ServerConfig>, TlsError> {
-        let key = self
-            .supplied
-            .as_ref()
-            .map(|own| own.lock().unwrap_or_else(PoisonError::into_inner).current());
+        let key = self.supplied.as_ref().map(|own| own.lock().current());
         self.node.current().https_config(key)
     }
 }

@@ -10,10 +10,11 @@ use std::io;
 use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc;
@@ -86,7 +87,7 @@ impl IncomingStats {
     /// The last refusal: the peer's address and the reason.
     #[cfg(test)]
     pub(crate) fn last_refusal(&self) -> Option<String> {
-        lock(&self.last_refusal).clone()
+        self.last_refusal.lock().clone()
     }
 
     fn refuse(&self, peer: SocketAddr, reason: &str) {
@@ -100,13 +101,8 @@ impl IncomingStats {
         } else {
             tracing::debug!(%peer, reason, "connection refused");
         }
-        *lock(&self.last_refusal) = Some(format!("{peer}: {reason}"));
+        *self.last_refusal.lock() = Some(format!("{peer}: {reason}"));
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    // Poisoning is harmless, because no panic can leave the value inconsistent.
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// The stream of connections for `serve_with_incoming`. Dropping it closes the listening socket and ends the

@@ -2,9 +2,10 @@
 //! start the same transfer again and again.
 
 use std::pin::pin;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::time::{Instant, timeout, timeout_at};
 
 /// When a transfer last advanced. Clones share that time.
@@ -13,13 +14,13 @@ pub struct Progress(Arc<Mutex<Option<Instant>>>);
 
 impl Progress {
     pub fn record(&self) {
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Some(Instant::now());
+        *self.0.lock() = Some(Instant::now());
     }
 
     /// The time since which something that began at `start` has made no progress.
     #[must_use]
     pub fn idle_since(&self, start: Instant) -> Instant {
-        let last = *self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let last = *self.0.lock();
         last.map_or(start, |last| last.max(start))
     }
 

@@ -11,8 +11,9 @@
 
 use std::collections::BTreeSet;
 use std::path::Path;
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::Arc;
 
+use parking_lot::RwLock;
 use rustls::crypto::CryptoProvider;
 use rustls::pki_types::{CertificateDer, CertificateRevocationListDer, UnixTime};
 use rustls::server::WebPkiClientVerifier;
@@ -126,7 +127,7 @@ struct RevocationVerifier {
 impl RevocationVerifier {
     /// Whether the store has revoked the certificate's identity, or the node to which that belongs.
     fn is_revoked_in_store(&self, facts: &CertificateInfo) -> bool {
-        let revoked = self.revoked.read().unwrap_or_else(PoisonError::into_inner);
+        let revoked = self.revoked.read();
         let node = facts.identity.node();
         node.iter()
             .chain([&facts.identity])

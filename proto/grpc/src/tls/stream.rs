@@ -4,11 +4,12 @@
 
 use std::io;
 use std::pin::Pin;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsStream;
@@ -48,7 +49,7 @@ impl StreamHandle {
     /// Wakes the connection's task and makes its next read or write fail.
     pub(super) fn close(&self) {
         self.closed.store(true, Ordering::SeqCst);
-        if let Some(waker) = self.waker().take() {
+        if let Some(waker) = self.waker.lock().take() {
             waker.wake();
         }
     }
@@ -63,13 +64,9 @@ impl StreamHandle {
             .fetch_add(u64::try_from(bytes).unwrap_or(u64::MAX), Ordering::Relaxed);
     }
 
-    fn waker(&self) -> std::sync::MutexGuard<'_, Option<Waker>> {
-        self.waker.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Registers the task's waker, and fails if the connection has been closed.
     fn check(&self, cx: &Context<'_>) -> io::Result<()> {
-        let mut waker = self.waker();
+        let mut waker = self.waker.lock();
         if !waker
             .as_ref()
             .is_some_and(|known| known.will_wake(cx.waker()))

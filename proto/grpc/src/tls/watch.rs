@@ -6,8 +6,10 @@
 
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
-use std::sync::{Arc, Mutex, PoisonError, RwLock};
+use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+
+use parking_lot::{Mutex, RwLock};
 
 use super::error::TlsError;
 use super::expiry::certificate_warning;
@@ -84,8 +86,8 @@ impl MutualTls {
 
     /// Refuses these certificates in addition to those in the revocation lists.
     pub fn set_revoked(&self, revoked: RevokedBefore) {
-        let mut state = self.lock();
-        let mut current = self.revoked.write().unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.state.lock();
+        let mut current = self.revoked.write();
         if *current != revoked {
             *current = revoked;
             // Open connections are verified again when the pointer changes.
@@ -110,7 +112,7 @@ impl MutualTls {
             }
         }
 
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         let now = unix_now();
         let left = state.material.not_after_unix_secs().saturating_sub(now);
         let crossed = WARN_THRESHOLDS_SECS
@@ -140,7 +142,7 @@ impl MutualTls {
     /// # Errors
     /// Fails once per change if the new files are unusable.
     pub fn reload(&self) -> Result<bool, TlsError> {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         // Stat before reading, so that a concurrent change triggers another reload.
         let now = stamps(&self.files);
         let has_changed = state.seen != now;
@@ -169,11 +171,6 @@ impl MutualTls {
 
         state.material = Arc::new(fresh);
         Ok(true)
-    }
-
-    fn lock(&self) -> std::sync::MutexGuard<'_, State> {
-        // Poisoning is harmless, because the last good certificates remain intact.
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -219,12 +216,12 @@ mod tests {
         let until = tls.current().not_after_unix_secs();
         ca.issue_until("berlin", Role::Store, "s", until + 1);
         // Simulate a change that was detected but could not be read.
-        let mut state = tls.lock();
+        let mut state = tls.state.lock();
         state.seen = stamps(&files);
         state.retry_at = Some(Instant::now() + RETRY_DELAY);
         drop(state);
         assert!(!tls.reload().unwrap());
-        tls.lock().retry_at = Some(Instant::now());
+        tls.state.lock().retry_at = Some(Instant::now());
         assert!(tls.reload().unwrap());
         assert_eq!(tls.current().not_after_unix_secs(), until + 1);
     }
