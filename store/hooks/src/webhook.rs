@@ -12,9 +12,11 @@ use hyper::body::Incoming;
 use hyper::{Request, Response, StatusCode, header};
 use hyper_rustls::{HttpsConnector, HttpsConnectorBuilder};
 use hyper_util::client::legacy::connect::HttpConnector;
+use hyper_util::client::legacy::connect::dns::GaiResolver;
 use hyper_util::client::legacy::{self, Client};
 use hyper_util::rt::{TokioExecutor, TokioTimer};
 use sha2::Sha256;
+use tower::util::MapErr;
 
 use crate::config::{Url, WebhookConfig};
 use crate::error::{Failure, FailureKind};
@@ -29,17 +31,26 @@ const BODY_WAIT: Duration = Duration::from_millis(200);
 /// Limits how long one wrong header can stop a hook.
 const RETRY_AFTER_MAX: Duration = Duration::from_secs(300);
 
+/// The system's resolver, with an error that [`explain`] can tell from other failures to connect.
+type Resolver = MapErr<GaiResolver, fn(io::Error) -> ResolveError>;
+
+/// Has no `source`, so that it is the root cause.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+struct ResolveError(io::Error);
+
 pub(crate) struct Webhook {
     url: Url,
     secrets: Vec<Hmac<Sha256>>,
-    client: Client<HttpsConnector<HttpConnector>, String>,
+    client: Client<HttpsConnector<HttpConnector<Resolver>>, String>,
     /// Opens a new connection for each request.
-    unpooled: Client<HttpsConnector<HttpConnector>, String>,
+    unpooled: Client<HttpsConnector<HttpConnector<Resolver>>, String>,
 }
 
 impl Webhook {
     pub(crate) fn open(config: &WebhookConfig) -> Result<Self, String> {
-        let mut tcp = HttpConnector::new();
+        let resolver = Resolver::new(GaiResolver::new(), ResolveError);
+        let mut tcp = HttpConnector::new_with_resolver(resolver);
         tcp.enforce_http(false);
         tcp.set_nodelay(true);
         let connector = HttpsConnectorBuilder::new()
@@ -195,9 +206,7 @@ fn explain(error: &legacy::Error) -> Failure {
         (Some(cause), _) => format!("TLS: {}", tls::explain(cause)),
         (_, Some(cause)) if cause.raw_os_error().is_some() => cause.kind().to_string(),
         _ if !error.is_connect() => "no valid HTTP response".to_owned(),
-        _ if cause.to_string().contains("lookup address") => {
-            "the host name cannot be resolved".to_owned()
-        }
+        _ if cause.is::<ResolveError>() => "the host name cannot be resolved".to_owned(),
         _ => "the server closed the connection during the TLS handshake".to_owned(),
     };
     Failure::unavailable(reason, cause)
@@ -225,4 +234,31 @@ fn decode_secret(text: &str) -> Option<Hmac<Sha256>> {
         return None;
     }
     Hmac::new_from_slice(&bytes).ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::SocketAddr;
+
+    use hyper::Uri;
+    use hyper_util::client::legacy::connect::dns::Name;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_resolver_failure_is_recognised_whatever_its_text() {
+        let resolver = tower::service_fn(|_: Name| {
+            let error = ResolveError(io::Error::other("any text"));
+            std::future::ready(Err::<std::iter::Empty<SocketAddr>, _>(error))
+        });
+        let client: Client<_, String> =
+            Client::builder(TokioExecutor::new()).build(HttpConnector::new_with_resolver(resolver));
+
+        let response = client.get(Uri::from_static("http://localhost")).await;
+
+        assert_eq!(
+            explain(&response.unwrap_err()),
+            Failure::unavailable("the host name cannot be resolved", "any text")
+        );
+    }
 }
