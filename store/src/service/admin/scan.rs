@@ -108,6 +108,9 @@ impl Filter {
                 Some(LeaseState::try_from(number).map_err(unknown)?)
             }
         };
+        let kind = v1::IaKind::try_from(request.kind).map_err(|_| {
+            Status::invalid_argument(format!("{} is not a valid lease kind", request.kind))
+        })?;
         let limit = if request.limit == 0 {
             usize::MAX
         } else {
@@ -125,7 +128,7 @@ impl Filter {
             duid,
             mac,
             state,
-            kind: request.kind(),
+            kind,
             is_ended: request.ended,
             after,
             limit,
