@@ -1,11 +1,10 @@
-//! The state of a conversion, which `classes`, `links` and `hosts` add to.
+//! The state of a conversion, which `classes`, `links`, `hosts` and `host_conditions` add to.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use leasehold_proto::types::Prefix;
 
 use super::budget::Budget;
-use super::host_conditions::HostConditions;
 use super::layout::Layout;
 use super::names::Updates;
 use super::options::Definitions;
@@ -58,4 +57,35 @@ pub(super) struct Link<'s> {
     pub(super) scope: Scope<'s>,
     /// The preferred and valid lifetimes of the link and its pools.
     pub(super) lifetimes: BTreeSet<[u32; 2]>,
+}
+
+/// The classes generated from the conditionals in hosts. Hosts share them where possible, because a network can have
+/// far more hosts than classes.
+#[derive(Default)]
+pub(super) struct HostConditions<'s> {
+    /// Keyed by the text of the branches, and the lifetimes that they inherit.
+    pub(super) converted: BTreeMap<(String, [u32; 2]), ConvertedBranches<'s>>,
+    pub(super) branch_classes: Vec<Table>,
+    /// Classes with the values that apply if no branch sets the option, keyed by their text.
+    pub(super) defaults: BTreeMap<String, Table>,
+}
+
+impl HostConditions<'_> {
+    /// In order of precedence, which is above that of all other classes.
+    pub(super) fn into_classes(self) -> impl Iterator<Item = Table> {
+        self.branch_classes
+            .into_iter()
+            .rev()
+            .chain(self.defaults.into_values())
+    }
+}
+
+#[derive(Clone)]
+pub(super) struct ConvertedBranches<'s> {
+    /// The first host with these branches.
+    pub(super) host: &'s Statement,
+    /// The class that the hosts list, and that the branches test.
+    pub(super) marker: String,
+    /// The options that the branches set.
+    pub(super) options: BTreeSet<String>,
 }

@@ -1,42 +1,12 @@
 //! Converts the conditionals inside a `host` to classes that only its clients can join.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
-use super::conversion::Conversion;
+use super::conversion::{Conversion, ConvertedBranches};
 use super::scope::Scope;
 use super::syntax::Statement;
 use crate::import::draft::Table;
 use crate::import::report::HasVerdict;
-
-/// The generated classes. Hosts share them where possible, because a network can have far more hosts than classes.
-#[derive(Default)]
-pub(super) struct HostConditions<'s> {
-    /// Keyed by the text of the branches, and the lifetimes that they inherit.
-    converted: BTreeMap<(String, [u32; 2]), Converted<'s>>,
-    branch_classes: Vec<Table>,
-    /// Classes with the values that apply if no branch sets the option, keyed by their text.
-    defaults: BTreeMap<String, Table>,
-}
-
-#[derive(Clone)]
-struct Converted<'s> {
-    /// The first host with these branches.
-    host: &'s Statement,
-    /// The class that the hosts list, and that the branches test.
-    marker: String,
-    /// The options that the branches set.
-    options: BTreeSet<String>,
-}
-
-impl HostConditions<'_> {
-    /// In order of precedence, which is above that of all other classes.
-    pub(super) fn into_classes(self) -> impl Iterator<Item = Table> {
-        self.branch_classes
-            .into_iter()
-            .rev()
-            .chain(self.defaults.into_values())
-    }
-}
 
 impl<'s> Conversion<'s> {
     /// Adds the classes for its conditionals to a host's finished `table`. `scope` must have no unwritten options.
@@ -84,7 +54,11 @@ impl<'s> Conversion<'s> {
         self.host_conditions.converted.insert(key, converted);
     }
 
-    fn convert_branches(&mut self, host: &'s Statement, scope: &Scope<'s>) -> Converted<'s> {
+    fn convert_branches(
+        &mut self,
+        host: &'s Statement,
+        scope: &Scope<'s>,
+    ) -> ConvertedBranches<'s> {
         let marker = self
             .class_names
             .allocate(&format!("hosts-like-{}", host.joined(1)));
@@ -99,7 +73,7 @@ impl<'s> Conversion<'s> {
             .flat_map(|class| class.options.keys().cloned())
             .collect();
         self.host_conditions.branch_classes.extend(classes);
-        Converted {
+        ConvertedBranches {
             host,
             marker,
             options,
