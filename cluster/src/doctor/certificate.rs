@@ -79,12 +79,11 @@ pub(super) fn check(cert: &CertInfo, expected: Option<&str>) -> Vec<Verdict> {
             issue_advice(&cert.identity),
         ));
     } else {
-        verdicts.extend(cert.warnings.iter().map(|warning| {
-            finding(
-                &warning.text,
-                Code::from(warning.code()).remedy().replace("CERT", &file),
-            )
-        }));
+        verdicts.extend(
+            cert.warnings.iter().map(|warning| {
+                finding(&warning.text, Code::from(warning.code()).remedy_for(&file))
+            }),
+        );
     }
 
     if cert.valid_in_secs > 0 {

@@ -34,8 +34,9 @@ pub enum Check {
     Warnings,
 }
 
+/// `$cert` is the variable through which a remedy can name the certificate's file.
 macro_rules! codes {
-    ($($code:ident($name:literal, $severity:ident, $check:ident, $plural:literal): $remedy:expr;)+) => {
+    ($cert:ident; $($code:ident($name:literal, $severity:ident, $check:ident, $plural:literal): $remedy:expr;)+) => {
         /// A kind of finding, in order of urgency.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
         pub enum Code {
@@ -53,8 +54,13 @@ macro_rules! codes {
                 match self { $(Self::$code => Severity::$severity,)+ }
             }
 
-            pub fn remedy(self) -> &'static str {
-                match self { $(Self::$code => $remedy,)+ }
+            pub fn remedy(self) -> String {
+                self.remedy_for("CERT")
+            }
+
+            /// The remedy for a caller that knows the file of the certificate in question.
+            pub fn remedy_for(self, $cert: &str) -> String {
+                match self { $(Self::$code => String::from($remedy),)+ }
             }
 
             pub(super) fn check(self) -> Check {
@@ -76,6 +82,8 @@ const EDIT: &str = "edit the frontend's file and restart it while the store is r
 const INVESTIGATE: &str = "see `leasehold events` and the log of the affected process for details";
 
 codes! {
+    cert;
+
     DataLoss("data_loss", Action, Frontends, "reports of data loss"):
         "run `leasehold recover`, with your latest backup if you have one";
     NoLeader("no_leader", Action, Quorum, "store nodes have no leader"):
@@ -130,11 +138,12 @@ codes! {
     DiskSlow("disk_slow", Action, Disk, "store nodes have a slow disk"):
         "stop that node, copy its data directory to a faster or dedicated disk, and mount that at the same path";
     RenewalFailing("renewal_failing", Action, Certificates, "certificates are overdue for automatic renewal"):
-        "look for `renewal_failed` in a frontend's log, or `self_renewal_failed` in a store node's. If the \
+        format!("look for `renewal_failed` in a frontend's log, or `self_renewal_failed` in a store node's. If the \
          certificate has expired, run `leasehold token create --role ROLE --name NAME`, then `leasehold join TOKEN` \
-         on that machine. Without a valid admin profile, run `leasehold certs renew --dir CA_DIR CERT` instead";
+         on that machine. Without a valid admin profile, run `leasehold certs renew --dir CA_DIR {cert}` instead");
     CertificateExpiring("certificate_expiring", Action, Certificates, "certificates need renewal"):
-        "run `leasehold certs renew --dir CA_DIR CERT` on the CA's machine, and install the renewed certificate";
+        format!("run `leasehold certs renew --dir CA_DIR {cert}` on the CA's machine, and install the renewed \
+         certificate");
     CaExpiring("ca_expiring", Action, Certificates, "certificates depend on an expiring CA"):
         "rotate the CA, starting with `leasehold certs rotate trust --dir CA_DIR`";
     CaUntrusted("ca_untrusted", Action, Certificates, "nodes do not trust all their peers"):

@@ -106,7 +106,7 @@ impl Problems {
             };
 
             let mut remedies = Vec::from_iter(self.advice.remove(&code).unwrap_or_default());
-            remedies.push(code.remedy().to_owned());
+            remedies.push(code.remedy());
 
             findings.push(Finding {
                 code,

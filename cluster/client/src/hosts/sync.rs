@@ -29,6 +29,8 @@ pub struct SyncOptions {
     pub adopt: bool,
     /// Releases held removals if there are exactly this many, so a number left in a script cannot confirm all imports.
     pub confirm_removals: Option<usize>,
+    /// How the caller's user sets `confirm_removals` to a number, for the message about held removals.
+    pub confirmation_syntax: fn(usize) -> String,
 }
 
 /// Why removals are held back.
@@ -66,8 +68,12 @@ pub struct HeldRemovals {
 }
 
 impl HeldRemovals {
-    /// `None` if there is nothing to hold.
-    pub(super) fn new<'n>(doubt: &Doubt, names: impl Iterator<Item = &'n String>) -> Option<Self> {
+    /// `None` if there is nothing to hold. `remedy` is given the number of removals.
+    pub(super) fn new<'n>(
+        doubt: &Doubt,
+        names: impl Iterator<Item = &'n String>,
+        remedy: impl FnOnce(usize) -> String,
+    ) -> Option<Self> {
         let names = BTreeSet::from_iter(names);
         let count = names.len();
         let subject = match count {
@@ -76,10 +82,7 @@ impl HeldRemovals {
             _ => format!("{count} removals were"),
         };
 
-        let remedy = match doubt {
-            Doubt::RowsRefused => "correct them and import again".to_owned(),
-            _ => format!("check the export, and if it is right, use --confirm-removals {count}"),
-        };
+        let remedy = remedy(count);
         let code = match doubt {
             Doubt::RowsRefused => "rows_refused",
             Doubt::Page | Doubt::Cut(_) | Doubt::ShortRow(_) | Doubt::FailedFormula(_) => {
@@ -234,7 +237,11 @@ impl<'a> Inventory<'a> {
             None => return None,
         };
 
-        HeldRemovals::new(&doubt, plan.lost_or_renamed())
+        let remedy = |count: usize| {
+            let confirmation = (self.options.confirmation_syntax)(count);
+            format!("check the export, and if it is right, use {confirmation}")
+        };
+        HeldRemovals::new(&doubt, plan.lost_or_renamed(), remedy)
             .filter(|held| Some(held.count) != self.options.confirm_removals)
     }
 

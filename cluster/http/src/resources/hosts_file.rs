@@ -95,15 +95,12 @@ impl From<ImportReport> for HostImport {
             mut totals,
             changes,
             warnings,
-            mut held_removals,
+            held_removals,
             ..
         }: ImportReport,
     ) -> Self {
         for row in &mut totals.refused {
             row.reason = reword(&row.reason);
-        }
-        if let Some(held) = &mut held_removals {
-            held.message = reword_confirmation(&held.message);
         }
 
         Self {
@@ -126,13 +123,8 @@ impl From<ImportReport> for HostImport {
 fn warning_text(Warning { line, message }: Warning) -> String {
     match line {
         Some(line) => format!("line {line}: {message}"),
-        None => reword_confirmation(&message),
+        None => message,
     }
-}
-
-/// Replaces the command's flag with this API's parameter, in a message that both share.
-fn reword_confirmation(message: &str) -> String {
-    message.replace("--confirm-removals ", "confirm_removals=")
 }
 
 fn check_lines(text: &str) -> Result<(), Problem> {
@@ -176,6 +168,7 @@ async fn import(call: Call) -> Result<impl IntoResponse, Problem> {
         source,
         adopt,
         confirm_removals,
+        confirmation_syntax: |count| format!("confirm_removals={count}"),
     });
     let options = ImportOptions {
         file: None,

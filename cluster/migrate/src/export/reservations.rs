@@ -42,6 +42,17 @@ fn list<'v>(scope: &'v Value, key: &str) -> &'v [Value] {
     scope[key].as_array().map_or(&[], Vec::as_slice)
 }
 
+/// Whether an object at any depth has this key.
+fn has_key(value: &Value, key: &str) -> bool {
+    match value {
+        Value::Object(fields) => {
+            fields.contains_key(key) || fields.values().any(|field| has_key(field, key))
+        }
+        Value::Array(items) => items.iter().any(|item| has_key(item, key)),
+        _ => false,
+    }
+}
+
 /// Adds an item to a list unless it is there already.
 fn include(list: &mut Value, item: Value) {
     match list {
@@ -96,7 +107,7 @@ impl<'e> Reservations<'e> {
             links,
             classes: classes.map(|name| (names.allocate(name), name)).collect(),
             old,
-            has_never_send: server.to_string().contains("\"never-send\":"),
+            has_never_send: has_key(server, "never-send"),
             shares_addresses: false,
             by_subnet: BTreeMap::new(),
             warnings: Warnings::new(),

@@ -225,6 +225,7 @@ pub(super) async fn run(
                 source,
                 adopt: *adopt,
                 confirm_removals: *confirm_removals,
+                confirmation_syntax: |count| format!("--confirm-removals {count}"),
             });
             import::run(
                 global,

@@ -62,7 +62,9 @@ impl Import<'_> {
         }
 
         if self.held_removals.is_none() {
-            self.held_removals = HeldRemovals::new(&Doubt::RowsRefused, plan.lost_or_renamed());
+            let remedy = |_: usize| "correct them and import again".to_owned();
+            self.held_removals =
+                HeldRemovals::new(&Doubt::RowsRefused, plan.lost_or_renamed(), remedy);
         }
         for (row, reason) in plan.groups.into_iter().flat_map(|group| group.rows) {
             self.refuse(
