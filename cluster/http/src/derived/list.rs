@@ -72,7 +72,11 @@ async fn page(
     let mut last = Vec::new();
     if let Some(cursor) = &query.cursor {
         let (name, encoded, position): (String, String, Vec<String>) = call::position(cursor)?;
-        let encoded = parse_hex(&encoded).unwrap_or_default();
+        // The request for the first page is empty, which `parse_hex` rejects.
+        let encoded = match encoded.as_str() {
+            "" => Vec::new(),
+            digits => parse_hex(digits).ok_or_else(call::invalid_cursor)?,
+        };
         if name != method.name() || start.merge(&*encoded).is_err() {
             return Err(call::invalid_cursor());
         }

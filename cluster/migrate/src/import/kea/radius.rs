@@ -137,10 +137,14 @@ pub(super) fn convert(server: &Node, notes: &mut Vec<String>) -> String {
 
 fn address(server: &Node, default_port: u16) -> String {
     let name = server.text("name").unwrap_or_default();
-    let port = server
-        .number("port")
-        .and_then(|port| u16::try_from(port).ok())
-        .unwrap_or(default_port);
+    let port = match server.number("port").map(u16::try_from) {
+        Some(Ok(port)) => port,
+        Some(Err(_)) => {
+            server.mark_key_changed("port", format!("out of range, so {default_port} is used"));
+            default_port
+        }
+        None => default_port,
+    };
     server.mark_key_changed(
         "secret",
         "not copied; put it in the `secret_file`, which all servers share",
