@@ -10,13 +10,14 @@ use crate::error::ConfigErrors;
 use crate::parser::{Located, Problems, Source, Table, parse};
 use crate::security::{read_security, security_text};
 
-/// A checked profile.
-#[derive(Clone, Debug, PartialEq, Eq)]
+/// A checked profile. Serializes as its `[admin]` table.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct AdminProfile {
     /// Addresses of store nodes, at least one.
     pub store: Vec<String>,
     /// Whether changes that take leases from clients need `--allow-lease-loss`.
     pub refuse_lease_loss: bool,
+    #[serde(skip)]
     pub security: SecurityConfig,
 }
 
@@ -40,10 +41,7 @@ impl AdminProfile {
         let (insecure_loopback, tls) = security_text(&self.security);
         toml::to_string(&ProfileText {
             insecure_loopback,
-            admin: AdminText {
-                store: &self.store,
-                refuse_lease_loss: self.refuse_lease_loss,
-            },
+            admin: self,
             tls,
         })
     }
@@ -104,13 +102,7 @@ fn read<'d>(mut root: Table<'d>, problems: &'d Problems<'d>) -> Option<AdminProf
 struct ProfileText<'c> {
     #[serde(skip_serializing_if = "Option::is_none")]
     insecure_loopback: Option<bool>,
-    admin: AdminText<'c>,
+    admin: &'c AdminProfile,
     #[serde(skip_serializing_if = "Option::is_none")]
     tls: Option<&'c TlsFiles>,
-}
-
-#[derive(Serialize)]
-struct AdminText<'c> {
-    store: &'c [String],
-    refuse_lease_loss: bool,
 }
