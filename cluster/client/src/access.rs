@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 use std::error::Error as _;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use leasehold_common::progress;
@@ -21,6 +21,7 @@ use leasehold_proto_grpc::tls::{
     CONNECT_TIMEOUT, Connector, ExpectedServer, Security, TlsError, channel, connector,
 };
 use leasehold_proto_grpc::unavailable::LEADER_METADATA;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::task::JoinSet;
 use tonic::transport::Channel;
 use tonic::{Code, Response, Status};
@@ -241,18 +242,12 @@ impl StoreAccess {
     /// The configured addresses found unreachable so far, with their errors.
     #[must_use]
     pub fn unreachable(&self) -> BTreeMap<String, String> {
-        self.unreachable
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .clone()
+        self.unreachable.lock().clone()
     }
 
     fn record_unreachable(&self, address: &str, why: String) {
         if self.addresses.iter().any(|given| given == address) {
-            self.unreachable
-                .lock()
-                .unwrap_or_else(PoisonError::into_inner)
-                .insert(address.to_owned(), why);
+            self.unreachable.lock().insert(address.to_owned(), why);
         }
     }
 
@@ -346,9 +341,7 @@ impl StoreAccess {
 
     /// Locks the connection to the last node that responded. `None` unless this client is sticky.
     fn lock_last(&self) -> Option<MutexGuard<'_, Option<Connection>>> {
-        self.last
-            .as_ref()
-            .map(|last| last.lock().unwrap_or_else(PoisonError::into_inner))
+        self.last.as_ref().map(|last| last.lock())
     }
 
     fn refusal(&self, address: &str, status: &Status) -> AdminError {
@@ -465,11 +458,7 @@ impl<'a> Failover<'a> {
                 return Err(self.round.take_error());
             }
 
-            self.access
-                .unreachable
-                .lock()
-                .unwrap_or_else(PoisonError::into_inner)
-                .clear();
+            self.access.unreachable.lock().clear();
             tokio::time::sleep(ELECTION_PAUSE).await;
             self.round = Round::new(self.access);
         }

@@ -3,10 +3,11 @@
 //! Only connection attempts overlap. A request still goes to one node at a time, so it cannot take effect twice.
 
 use std::collections::{BTreeSet, VecDeque};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use leasehold_proto_grpc::tls::{Connector, endpoint};
+use parking_lot::Mutex;
 use tokio::task::JoinSet;
 use tonic::transport::Channel;
 use tonic::{ConnectError, Status};
@@ -28,12 +29,8 @@ struct Results {
 }
 
 impl DialHistory {
-    fn lock(&self) -> MutexGuard<'_, Results> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     pub(crate) fn silent_last(&self, mut addresses: Vec<String>) -> Vec<String> {
-        let results = self.lock();
+        let results = self.0.lock();
         addresses.sort_by_key(|address| results.silent.contains(address));
         addresses
     }
@@ -61,7 +58,7 @@ impl Dialer {
 
     /// The next attempt to succeed or fail. Returns each address once.
     pub(crate) async fn next(&mut self) -> Option<Attempt> {
-        let head_start = if self.history.lock().has_connected {
+        let head_start = if self.history.0.lock().has_connected {
             LATER_HEAD_START
         } else {
             HEAD_START
@@ -81,14 +78,14 @@ impl Dialer {
         }
         let (address, result) = ended?.ok()?;
 
-        let mut results = self.history.lock();
+        let mut results = self.history.0.lock();
         results.has_connected |= result.is_ok();
         results.silent.remove(&address);
         Some((address, result))
     }
 
     fn start(&mut self, address: String) {
-        self.history.lock().silent.insert(address.clone());
+        self.history.0.lock().silent.insert(address.clone());
 
         let connector = self.connector.clone();
         self.running.spawn(async move {

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use parking_lot::Mutex;
 use tracing::field::{Field, Visit};
 use tracing::{Event, Level, Subscriber};
 use tracing_subscriber::Layer;
@@ -30,10 +30,6 @@ struct Limits {
     suppressed: BTreeMap<String, u64>,
     suppressed_total: u64,
     reported_at: Option<Instant>,
-}
-
-fn limits() -> MutexGuard<'static, Limits> {
-    LIMITS.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl Limits {
@@ -79,7 +75,7 @@ impl<S: Subscriber> Layer<S> for RateLimitLayer {
 
         let mut name = EventName(None);
         event.record(&mut name);
-        limits().admit(
+        LIMITS.lock().admit(
             name.0
                 .unwrap_or_else(|| event.metadata().target().to_owned()),
             Instant::now(),
@@ -89,12 +85,12 @@ impl<S: Subscriber> Layer<S> for RateLimitLayer {
 
 /// The total number of suppressed lines.
 pub(super) fn suppressed() -> u64 {
-    limits().suppressed_total
+    LIMITS.lock().suppressed_total
 }
 
 /// Logs the counts of suppressed lines, if a report is due.
 pub(crate) fn report_suppressed() {
-    let mut limits = limits();
+    let mut limits = LIMITS.lock();
     if limits.suppressed.is_empty()
         || limits
             .reported_at

@@ -7,10 +7,9 @@
 mod journald;
 pub(crate) mod limit;
 
-use std::sync::{Mutex, PoisonError};
-
 use leasehold_common::output;
 use leasehold_proto::types::nearest;
+use parking_lot::Mutex;
 use tracing_appender::non_blocking::{ErrorCounter, WorkerGuard};
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
@@ -38,10 +37,7 @@ pub(crate) fn init(config: LogConfig) {
         Some(journal) => tracing_appender::non_blocking(journal),
         None => tracing_appender::non_blocking(std::io::stdout()),
     };
-    WRITER
-        .lock()
-        .unwrap_or_else(PoisonError::into_inner)
-        .replace((guard, writer.error_counter()));
+    WRITER.lock().replace((guard, writer.error_counter()));
 
     let lines = tracing_subscriber::fmt::layer()
         .with_target(false)
@@ -106,11 +102,7 @@ fn open_journal(format: LogFormat) -> Option<Journal> {
 
 /// The number of lines dropped by the rate limit or a full queue.
 pub(crate) fn lost_lines() -> u64 {
-    let dropped = WRITER
-        .lock()
-        .unwrap_or_else(PoisonError::into_inner)
-        .as_ref()
-        .map(|(_, lost)| lost.dropped_lines());
+    let dropped = WRITER.lock().as_ref().map(|(_, lost)| lost.dropped_lines());
     limit::suppressed() + dropped.unwrap_or(0) as u64
 }
 
@@ -161,7 +153,7 @@ fn unknown_level(spec: &str, part: &str) -> String {
 
 /// Flushes the log, waiting at most a second.
 pub(crate) fn shutdown() {
-    let writer = WRITER.lock().unwrap_or_else(PoisonError::into_inner).take();
+    let writer = WRITER.lock().take();
     if let Some((guard, lost)) = writer {
         if lost.dropped_lines() == 0 {
             drop(guard);

@@ -4,7 +4,7 @@
 use std::collections::VecDeque;
 use std::convert::Infallible;
 use std::net::{SocketAddr, TcpListener};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use http_body_util::Full;
@@ -14,6 +14,7 @@ use hyper::server::conn::http1;
 use hyper::{Method, Request, Response, StatusCode};
 use hyper_util::rt::TokioIo;
 use leasehold_common::exit::Failure;
+use parking_lot::Mutex;
 use tokio::task::{AbortHandle, JoinSet};
 
 use super::process::{self, Monitored};
@@ -134,7 +135,7 @@ impl Handler {
     }
 
     fn metrics(&self) -> Bytes {
-        let mut cached = self.cache.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut cached = self.cache.lock();
         cached.take_if(|(rendered_at, _)| rendered_at.elapsed() > CACHE_TTL);
         let render = || {
             let text = process::collect(&*self.process).text();

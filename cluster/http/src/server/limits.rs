@@ -1,10 +1,11 @@
 //! Limits on callers. An authenticated caller is never limited by its address, which may be a load balancer's.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use axum::http::StatusCode;
+use parking_lot::Mutex;
 
 use crate::problem::Problem;
 
@@ -27,10 +28,7 @@ impl Rate {
     }
 
     pub(super) fn admit(&self, caller: &str, now: Instant) -> Result<(), Problem> {
-        let mut callers = self
-            .used_until
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let mut callers = self.used_until.lock();
         callers.retain(|_, until| *until > now);
 
         let until = callers.entry(caller.to_owned()).or_insert(now);
@@ -68,7 +66,7 @@ impl Quota {
     }
 
     pub(super) fn take(&self, caller: &str) -> Result<Permit, Problem> {
-        let mut held = self.held.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut held = self.held.lock();
         // A permit that only this list refers to has been dropped by its holder.
         held.retain(|permit| Arc::strong_count(permit) > 1);
 
@@ -101,7 +99,8 @@ mod tests {
 
     #[test]
     fn each_caller_has_its_own_rate_and_burst() {
-        let (rate, start) = (Rate::new(10), Instant::now());
+        let rate = Rate::new(10);
+        let start = Instant::now();
         let admitted = |caller, secs| {
             let mut count = 0;
             for _ in 0..99 {

@@ -7,7 +7,8 @@
 use std::io;
 use std::net::{Ipv6Addr, SocketAddrV6, TcpListener, UdpSocket};
 use std::ops::Range;
-use std::sync::{Mutex, PoisonError};
+
+use parking_lot::Mutex;
 
 const PORTS: Range<u16> = 10_000..29_000;
 const BLOCK_LEN: u16 = 50;
@@ -24,10 +25,7 @@ pub struct NoFreePort(io::Error);
 /// Fails if no port can be bound.
 pub fn free_address() -> Result<SocketAddrV6, NoFreePort> {
     static RESERVED: Mutex<Reserved> = Mutex::new(Reserved::new());
-    RESERVED
-        .lock()
-        .unwrap_or_else(PoisonError::into_inner)
-        .take()
+    RESERVED.lock().take()
 }
 
 struct Reserved {
