@@ -132,10 +132,8 @@ mod tests {
 
     #[test]
     fn parses_iso_log_and_email_formats() {
-        let (now, zone) = (
-            "2026-03-01T15:30:00Z".parse().unwrap(),
-            TimeZone::posix("CET-1CEST,M3.5.0,M10.5.0/3").unwrap(),
-        );
+        let now = "2026-03-01T15:30:00Z".parse().unwrap();
+        let zone = TimeZone::posix("CET-1CEST,M3.5.0,M10.5.0/3").unwrap();
         let read = |text| {
             parse_in(text, now, &zone).map(|span| {
                 (
@@ -144,6 +142,7 @@ mod tests {
                 )
             })
         };
+
         let at = 1_772_371_800_000;
         for text in [
             "2026-03-01 14:30:00",
@@ -160,6 +159,7 @@ mod tests {
         ] {
             assert_eq!(read(text), Ok((at, 1000)), "{text}");
         }
+
         for text in [
             "2026-03-01 14:30",
             "2026-03-01T14:30+01:00",
@@ -172,6 +172,7 @@ mod tests {
             read("2026-03-29").map(|(_, length)| length),
             Ok(23 * 3_600_000)
         );
+
         assert!(
             read("2026-10-25 02:30")
                 .unwrap_err()

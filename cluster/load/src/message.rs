@@ -124,10 +124,8 @@ mod tests {
     /// Our servers share the codec, so they would not notice its mistakes.
     #[test]
     fn another_implementation_reads_the_same_message() {
-        let (client, prefix) = (
-            ClientDuid::new(1, 2),
-            "2001:db8:f00::/56".parse::<Prefix>().unwrap(),
-        );
+        let client = ClientDuid::new(1, 2);
+        let prefix = "2001:db8:f00::/56".parse::<Prefix>().unwrap();
         let message = Message {
             kind: MessageKind::Renew,
             transaction: TransactionId([1, 2, 3]),
@@ -145,19 +143,19 @@ mod tests {
         let mut bytes = Vec::new();
         write(&mut Writer::new(&mut bytes, MESSAGE_LEN_MAX), &message, ias).unwrap();
 
-        let (none, one) = (DhcpOptions::new, |option| DhcpOptions::from_iter([option]));
+        let one = |option| DhcpOptions::from_iter([option]);
         let address = IAAddr {
             addr: 7.into(),
             preferred_life: 0,
             valid_life: 0,
-            opts: none(),
+            opts: DhcpOptions::new(),
         };
         let prefix = IAPrefix {
             preferred_lifetime: 0,
             valid_lifetime: 0,
             prefix_len: 56,
             prefix_ip: prefix.ip(),
-            opts: none(),
+            opts: DhcpOptions::new(),
         };
         let mut expected = v6::Message::new_with_id(v6::MessageType::Renew, [1, 2, 3]);
         expected.set_opts(DhcpOptions::from_iter([

@@ -158,8 +158,9 @@ mod tests {
         out
     }
 
+    // Covers RFC 9915 §15.
     #[test]
-    fn rfc_9915_15_each_interval_is_within_ten_percent() {
+    fn each_interval_is_within_ten_percent() {
         for random in RANDOM {
             for (schedule, max_interval) in [
                 (SOLICIT, 3600.0),
@@ -184,15 +185,17 @@ mod tests {
         }
     }
 
+    // Covers RFC 9915 §7.6.
     #[test]
-    fn rfc_9915_7_6_request_is_sent_ten_times_and_release_four() {
+    fn request_is_sent_ten_times_and_release_four() {
         assert_eq!(intervals(REQUEST, Rand::new(100_000), 99).len(), 10);
         assert_eq!(intervals(RELEASE, Rand::new(100_000), 99).len(), 4);
         assert_eq!(intervals(SOLICIT, Rand::new(100_000), 99).len(), 99);
     }
 
+    // Covers RFC 9915 §18.2.1.
     #[test]
-    fn rfc_9915_18_2_1_the_first_solicit_waits_longer_than_a_second() {
+    fn the_first_solicit_waits_longer_than_a_second() {
         for random in 0..1000 {
             let first =
                 Retransmission::start(SOLICIT, LocalTime::ZERO, Rand::above_zero(random)).next_at();

@@ -275,8 +275,9 @@ mod tests {
         }
     }
 
+    // Covers FO-904.
     #[test]
-    fn fo_904_text_output_has_summary_and_row_per_pool() {
+    fn text_output_has_summary_and_row_per_pool() {
         let text = format_budget(&view());
         let lines: Vec<Vec<&str>> = text
             .lines()
@@ -287,6 +288,7 @@ mod tests {
                     .collect()
             })
             .collect();
+
         assert_eq!(lines[0], ["fe-a: The store is away."]);
         assert_eq!(
             lines[3],
@@ -327,6 +329,7 @@ mod tests {
             })
             .contains('\n')
         );
+
         let warned = BudgetView {
             pools: Vec::new(),
             warnings: vec!["eth0 is open".to_owned()],

@@ -120,9 +120,11 @@ fn invalid_settings_leave_no_files() {
 
 #[test]
 fn prompts_again_after_invalid_input() {
-    let (mut command, mut transcript) = (InitCommand::default(), Vec::new());
+    let mut command = InitCommand::default();
+    let mut transcript = Vec::new();
     let answers = "a b\na, b, c\n\n2001:db8::/64\neth7\n\n2001:db8::\n2001:db8::/64\n2001:db8:f::/60\n\n2001:db8::53\n";
     prompts::prompt(&mut command, &mut transcript, &mut answers.as_bytes()).unwrap();
+
     let site = Site::from_command(&command).unwrap();
     assert_eq!(
         (site.stores.len(), site.frontends.len(), site.dns.len()),
@@ -132,6 +134,7 @@ fn prompts_again_after_invalid_input() {
         (site.interface.as_deref(), site.relay_interface),
         (Some("eth7"), None)
     );
+
     let transcript = String::from_utf8(transcript).unwrap();
     for expected in [
         "/64` is not an interface name",

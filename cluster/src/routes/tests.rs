@@ -82,12 +82,11 @@ fn longest_match_reaches_the_relay_after_random_changes() {
             },
             aggregate,
         );
-        let (mut held, mut routes) = (BTreeMap::new(), BTreeMap::new());
+        let mut held = BTreeMap::new();
+        let mut routes = BTreeMap::new();
         for _ in 0..100 {
-            let (number, relay) = (
-                rng.random_range(0..8),
-                format!("2001:db8::{}", rng.random_range(1..4)),
-            );
+            let number = rng.random_range(0..8);
+            let relay = format!("2001:db8::{}", rng.random_range(1..4));
             let changed = HeldLease {
                 ended: rng.random_bool(0.5),
                 ..lease(number, &relay)

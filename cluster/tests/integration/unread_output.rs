@@ -80,18 +80,25 @@ fn sigpipe_ends_commands_but_not_nodes() {
     std::fs::create_dir(&options.dir).unwrap();
     let mut cluster = LocalCluster::create(options).unwrap();
     let file = |name: &str| cluster.layout().dir().join(name).display().to_string();
-    let (profile, network, socket) = (file("admin.toml"), file("network.toml"), file("fe-a.sock"));
-    let (pki, cert, export) = (file("pki"), file("pki/store-s.pem"), file("export"));
-    let (site, pages, capture, back) = (file("site"), file("pages"), file("capture"), file("back"));
+    let profile = file("admin.toml");
+    let network = file("network.toml");
+    let socket = file("fe-a.sock");
+    let pki = file("pki");
+    let cert = file("pki/store-s.pem");
+    let export = file("export");
+    let site = file("site");
+    let pages = file("pages");
+    let capture = file("capture");
+    let back = file("back");
+
     let kea = concat!(
         env!("CARGO_MANIFEST_DIR"),
         "/migrate/src/import/kea-dhcp6.conf"
     );
     pcap_file::pcap::PcapWriter::new(std::fs::File::create(&capture).unwrap()).unwrap();
-    let (store_file, frontend_file) = (
-        cluster.layout().config_file("store-1"),
-        cluster.layout().config_file("fe-a"),
-    );
+
+    let store_file = cluster.layout().config_file("store-1");
+    let frontend_file = cluster.layout().config_file("fe-a");
     let server = cluster.layout().frontends()[0].1.to_string();
     std::fs::write(&network, NETWORK).unwrap();
 
@@ -227,14 +234,14 @@ fn sigpipe_ends_commands_but_not_nodes() {
 #[test]
 fn stalled_log_reader_does_not_block_the_store() {
     let dir = tempfile::tempdir().unwrap();
-    let (dir, binary) = (dir.path().to_owned(), BINARY.into());
     let mut cluster = LocalCluster::create(Options {
-        dir,
-        binary,
+        dir: dir.path().to_owned(),
+        binary: BINARY.into(),
         stores: 1,
         frontends: Vec::new(),
     })
     .unwrap();
+
     let (mut reader, writer) = std::io::pipe().unwrap();
     let config = cluster.layout().config_file("store-1");
     let text = std::fs::read_to_string(&config).unwrap();
@@ -254,12 +261,14 @@ fn stalled_log_reader_does_not_block_the_store() {
         )
     };
     cluster.status().unwrap();
+
     // A pipe holds a few hundred lines. The store logs more than that while bootstrapping and answering requests.
     let started = Instant::now();
     while started.elapsed() < Duration::from_secs(3) {
         cluster.status().unwrap();
     }
     drop(store);
+
     let mut log = String::new();
     reader.read_to_string(&mut log).unwrap();
     // A line that does not fit is dropped entirely.

@@ -135,7 +135,8 @@ fn disruptive_change_is_shown_and_needs_confirmation_in_a_terminal() {
         fs::write(&file, text).unwrap();
         file.display().to_string()
     };
-    let (first, second) = (network("first.toml", 1), network("second.toml", 2));
+    let first = network("first.toml", 1);
+    let second = network("second.toml", 2);
     assert!(admin(&["apply", &first]).status().unwrap().success());
 
     // Runs the command in a terminal and types `answer` at the prompt.
@@ -201,6 +202,7 @@ fn nodes_warn_about_insecure_loopback() {
         .local_addr()
         .unwrap()
         .port();
+
     let store = format!(
         "insecure_loopback = true\n[store]\nname = \"s1\"\ncluster = \"trial\"\ndata = \"data\"\nlisten = \"{free}\"\n\
          [[store.node]]\nname = \"s1\"\naddress = \"{free}\"\n"
@@ -209,12 +211,11 @@ fn nodes_warn_about_insecure_loopback() {
         "insecure_loopback = true\n[frontend]\nname = \"fe-a\"\ncluster = \"trial\"\nstore = [\"{free}\"]\n\
          listen_address = \"::1\"\nlisten_port = {udp}\nlock_file = \"fe-a.lock\"\n"
     );
+
     let mut running = Vec::new();
     for (kind, text) in [("store", store), ("frontend", frontend)] {
-        let (file, log) = (
-            dir.path().join(kind),
-            dir.path().join(format!("{kind}.log")),
-        );
+        let file = dir.path().join(kind);
+        let log = dir.path().join(format!("{kind}.log"));
         fs::write(&file, text).unwrap();
         let out = fs::File::create(&log).unwrap();
         let mut command = Command::new(BINARY);

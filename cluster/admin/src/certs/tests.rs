@@ -125,7 +125,8 @@ fn an_expired_certificate_can_be_made_for_tests_and_revoked() {
 
 #[test]
 fn only_its_own_certificates_are_revoked() {
-    let ((_ours_dir, ours), (theirs_dir, theirs)) = (ca(), ca());
+    let (_ours_dir, ours) = ca();
+    let (theirs_dir, theirs) = ca();
     let foreign = theirs
         .issue(
             Role::Store,
@@ -179,13 +180,17 @@ fn bad_input_is_refused_with_a_remedy() {
 #[test]
 fn cli_inits_issues_shows_and_revokes() {
     let dir = tempfile::tempdir().unwrap();
-    let (ca, out) = (dir.path().join("ca"), dir.path().join("out"));
-    let (ca_text, out_text) = (ca.to_str().unwrap(), out.to_str().unwrap());
+    let ca = dir.path().join("ca");
+    let out = dir.path().join("out");
+    let ca_text = ca.to_str().unwrap();
+    let out_text = out.to_str().unwrap();
+
     command(&["init", "--dir", ca_text, "--cluster", "berlin"]).unwrap();
     command(&[
         "issue", "--dir", ca_text, "--role", "store", "--name", "s1", "--out", out_text,
     ])
     .unwrap();
+
     let cert = out.join("store-s1.pem");
     let shown = inspect(&cert).unwrap();
     // Days are rounded down, and the clock may have reached the next second.
@@ -200,8 +205,10 @@ fn cli_inits_issues_shows_and_revokes() {
             .contains("certificate authority")
     );
     command(&["show", cert.to_str().unwrap()]).unwrap();
+
     command(&["revoke", "--dir", ca_text, cert.to_str().unwrap()]).unwrap();
     assert!(command(&["revoke", "--dir", ca_text, cert.to_str().unwrap()]).is_err());
+
     // Two certificates for one user, whose files are lost.
     for days in ["10", "20"] {
         command(&[
@@ -223,6 +230,7 @@ fn cli_inits_issues_shows_and_revokes() {
     by_name("admin").unwrap();
     assert!(by_name("admin").is_err(), "all are already revoked");
     assert!(command(&["revoke", "--dir", ca_text, "--role", "admin"]).is_err());
+
     let list = inspect(&ca.join("crl.pem")).unwrap();
     assert_eq!(list.matches("revoked     serial").count(), 3, "{list}");
     let serial = shown
@@ -237,6 +245,7 @@ fn cli_inits_issues_shows_and_revokes() {
         list.contains(&format!("revoked     serial {serial}, ")),
         "{list}"
     );
+
     fs::write(&cert, &fs::read(&cert).unwrap()[..200]).unwrap();
     assert!(
         inspect(&cert)
@@ -244,6 +253,7 @@ fn cli_inits_issues_shows_and_revokes() {
             .to_string()
             .ends_with("the file is truncated; copy it again")
     );
+
     assert!(command(&["issue", "--dir", ca_text, "--role", "king", "--name", "s1"]).is_err());
 }
 
@@ -259,8 +269,9 @@ fn the_printed_configuration_is_toml_that_reads_back() {
     assert_eq!(files, issued.files);
 }
 
+// Covers FO-301.
 #[tokio::test]
-async fn fo_301_issued_certificates_connect_until_they_are_revoked() {
+async fn issued_certificates_connect_until_they_are_revoked() {
     let (dir, ca) = ca();
     let days = Validity::days(1).unwrap();
     let store = ca.issue(Role::Store, "s1", days, dir.path()).unwrap();

@@ -89,20 +89,20 @@ async fn redirect_error_names_redirecting_node() {
 #[tokio::test]
 async fn unreachable_addresses_are_recorded_despite_success() {
     let store = serve(Node::default()).await.to_string();
-    let (before, after) = (
-        unused_address().await.to_string(),
-        unused_address().await.to_string(),
-    );
+    let before = unused_address().await.to_string();
+    let after = unused_address().await.to_string();
     let access = StoreAccess::new(
         vec![before.clone(), store, after.clone()],
         Security::InsecureLoopback,
     );
     let unreachable = || access.unreachable().into_keys().collect::<Vec<_>>();
+
     access
         .call(async |mut store| store.status(v1::StatusRequest::default()).await)
         .await
         .unwrap();
     assert_eq!(unreachable(), std::slice::from_ref(&before));
+
     access.probe_all().await;
     let mut both = vec![before, after];
     both.sort();
@@ -312,8 +312,9 @@ fn normalized_lines(text: &str) -> Vec<String> {
         .collect()
 }
 
+// Covers FO-704, SEC-12.
 #[tokio::test]
-async fn fo_704_sec_12_declare_down_is_checked_and_lists_sessions() {
+async fn declare_down_is_checked_and_lists_sessions() {
     let store = serve(Node::default()).await.to_string();
     let text = admin(&[
         "--store",
@@ -325,6 +326,7 @@ async fn fo_704_sec_12_declare_down_is_checked_and_lists_sessions() {
     ])
     .await;
     assert_eq!(text.unwrap(), "fe-b: declared down (sessions 7, 9)");
+
     let refused = admin(&[
         "--store",
         &store,
@@ -335,10 +337,12 @@ async fn fo_704_sec_12_declare_down_is_checked_and_lists_sessions() {
     ])
     .await;
     assert_eq!(refused.unwrap_err().kind, ExitKind::Refused);
+
     let text = admin(&["--store", &store, "frontend", "withdraw-down", "fe-a"])
         .await
         .unwrap();
     assert_eq!(text, "fe-a: no longer declared down (sessions 7, 9)");
+
     let text = admin(&["--store", &store, "frontend", "drain", "fe-a"])
         .await
         .unwrap();
@@ -374,8 +378,9 @@ async fn pools_show_usage_and_reopen_times() {
     assert!(json[0]["closed_for_ms"][1].is_null());
 }
 
+// Covers FO-810.
 #[tokio::test]
-async fn fo_810_conflicts_and_events_are_listed() {
+async fn conflicts_and_events_are_listed() {
     let store = serve(Node::default()).await.to_string();
     let text = admin(&["--store", &store, "conflicts"]).await.unwrap();
     assert_eq!(
@@ -385,6 +390,7 @@ async fn fo_810_conflicts_and_events_are_listed() {
             "5 0ms ago two-addresses 2001:db8::2 0001 - 2001:db8::3 fe-b"
         ]
     );
+
     let json = admin(&[
         "--store",
         &store,
@@ -401,6 +407,7 @@ async fn fo_810_conflicts_and_events_are_listed() {
         (json[0]["number"].as_u64(), json[0]["lost_duid"].is_null()),
         (Some(5), true)
     );
+
     let text = admin(&["--store", &store, "events"]).await.unwrap();
     assert_eq!(
         normalized_lines(&text)[1],
@@ -408,8 +415,9 @@ async fn fo_810_conflicts_and_events_are_listed() {
     );
 }
 
+// Covers SV-401.
 #[tokio::test]
-async fn sv_401_reconfigure_takes_exactly_one_target() {
+async fn reconfigure_takes_exactly_one_target() {
     let store = serve(Node::default()).await.to_string();
     let line = [
         "--store",
@@ -425,6 +433,7 @@ async fn sv_401_reconfigure_takes_exactly_one_target() {
         text,
         "Reconfigure request 7: asking the clients of 3 leases to send Information-request"
     );
+
     let line = [
         "--store",
         &store,
@@ -441,6 +450,7 @@ async fn sv_401_reconfigure_takes_exactly_one_target() {
         (json["number"].as_u64(), json["leases"].as_u64()),
         (Some(8), Some(1))
     );
+
     for wrong in [
         &["--message", "renew"][..],
         &["--all", "--link", "lan", "--message", "renew"],
@@ -461,8 +471,9 @@ async fn sv_401_reconfigure_takes_exactly_one_target() {
     }
 }
 
+// Covers SV-381.
 #[tokio::test]
-async fn sv_381_registrations_are_paged() {
+async fn registrations_are_paged() {
     let store = serve(Node::default()).await.to_string();
     let text = admin(&["--store", &store, "registrations"]).await.unwrap();
     assert_eq!(
@@ -472,6 +483,7 @@ async fn sv_381_registrations_are_paged() {
             "2001:db8::2 lan 00031b 1m -"
         ]
     );
+
     let line = [
         "--store",
         &store,

@@ -11,11 +11,11 @@ use super::{columns, row, waits};
 /// Returns the hosts, errors and warnings for a file.
 fn read(bytes: impl AsRef<[u8]>) -> (Vec<v1::Host>, Vec<String>, Vec<String>) {
     let (text, is_guessed) = spreadsheet_text(bytes.as_ref()).unwrap();
-    let (mut reader, mut notation) = (
-        HostReader::new(&text, is_guessed).unwrap(),
-        HostNotation::new(&[]),
-    );
-    let (mut hosts, mut refused) = (Vec::new(), Vec::new());
+    let mut reader = HostReader::new(&text, is_guessed).unwrap();
+    let mut notation = HostNotation::new(&[]);
+
+    let mut hosts = Vec::new();
+    let mut refused = Vec::new();
     for (row, error) in in_file_order(reader.all_rows(&mut notation)) {
         match error {
             None => hosts.push(*row.host),
@@ -364,10 +364,8 @@ fn imported(text: &str) -> (Vec<String>, String) {
         .unwrap()
         .config
         .network;
-    let (mut reader, mut notation) = (
-        HostReader::new(text, false).unwrap(),
-        HostNotation::new(&[]),
-    );
+    let mut reader = HostReader::new(text, false).unwrap();
+    let mut notation = HostNotation::new(&[]);
     reader.set_network(&network);
     let mut hosts = Vec::new();
     for (row, error) in in_file_order(reader.all_rows(&mut notation)) {

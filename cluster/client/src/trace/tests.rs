@@ -82,8 +82,9 @@ fn line(body: Body) -> Line {
     Line::from_proto(&v1::TraceAnswer { body: Some(body) }).unwrap()
 }
 
+// Covers SEC-07.
 #[test]
-fn sec_07_block_shows_request_and_decision_with_text_escaped() {
+fn block_shows_request_and_decision_with_text_escaped() {
     let text = text::block(&line(Body::Event(event())));
     let lines: Vec<&str> = text.lines().collect();
     assert_eq!(

@@ -102,6 +102,7 @@ impl Fixture {
 fn four_messages_bind_an_address_and_a_prefix() {
     let mut fx = Fixture::started(BOTH);
     let server = Server::new(Quirk::None);
+
     assert_eq!(fx.poll(), Some((MessageKind::Solicit, false)));
     fx.advance(Duration::from_millis(20));
     assert_eq!(
@@ -111,6 +112,7 @@ fn four_messages_bind_an_address_and_a_prefix() {
         }
     );
     assert!(fx.promises.is_empty(), "an offer promises nothing");
+
     assert_eq!(fx.poll(), Some((MessageKind::Request, false)));
     {
         let decoded = decode(&fx.sent).unwrap();
@@ -129,9 +131,11 @@ fn four_messages_bind_an_address_and_a_prefix() {
             ]
         );
     }
+
     fx.advance(Duration::from_millis(30));
     let bound = fx.exchange(&server);
-    let (latency, waited) = (Duration::from_millis(30), Duration::from_millis(50));
+    let latency = Duration::from_millis(30);
+    let waited = Duration::from_millis(50);
     assert_eq!(
         bound,
         ResponseOutcome::Bound {
@@ -172,8 +176,9 @@ fn rapid_commit_takes_two_messages_only_when_asked_for() {
     ));
 }
 
+// Covers RFC 9915 §18.2.1.
 #[test]
-fn rfc_9915_18_2_1_solicit_is_retransmitted_with_elapsed_time() {
+fn solicit_is_retransmitted_with_elapsed_time() {
     let mut fx = Fixture::started(BOTH);
     let first = fx.now;
     fx.poll().unwrap();
@@ -189,8 +194,9 @@ fn rfc_9915_18_2_1_solicit_is_retransmitted_with_elapsed_time() {
     assert_eq!(fx.client.waiting_since(), Some(first));
 }
 
+// Covers RFC 9915 §18.2.2.
 #[test]
-fn rfc_9915_18_2_2_request_is_abandoned_after_ten_attempts_without_resetting_wait() {
+fn request_is_abandoned_after_ten_attempts_without_resetting_wait() {
     let mut fx = Fixture::started(BOTH);
     let first = fx.now;
     fx.poll().unwrap();
@@ -204,8 +210,9 @@ fn rfc_9915_18_2_2_request_is_abandoned_after_ten_attempts_without_resetting_wai
     assert_eq!(fx.client.waiting_since(), Some(first));
 }
 
+// Covers RFC 9915 §18.2.4.
 #[test]
-fn rfc_9915_18_2_4_renew_at_t1_rebind_at_t2_solicit_at_expiry() {
+fn renew_at_t1_rebind_at_t2_solicit_at_expiry() {
     let mut fx = Fixture::bound(BOTH);
     let bound_at = fx.now;
     let at = |secs| bound_at + Duration::from_secs(secs);
@@ -257,8 +264,9 @@ fn renew_after_overrides_t1() {
     assert_eq!(fx.now, bound_at + Duration::from_secs(3));
 }
 
+// Covers RFC 9915 §18.2.7.
 #[test]
-fn rfc_9915_18_2_7_a_release_is_sent_four_times() {
+fn a_release_is_sent_four_times() {
     let mut fx = Fixture::bound(BOTH);
     fx.client.release(fx.now);
     assert_eq!(fx.poll(), Some((MessageKind::Release, false)));

@@ -27,10 +27,8 @@ fn rate_holds_when_renew_interval_is_below_retransmission_timeout() {
     let mut generator = Generator::new(plan, Arc::new(Progress::default()), Waker::new().unwrap());
 
     let server = Server::new(Quirk::None);
-    let (mut now, end) = (
-        LocalTime::from_millis(1000),
-        LocalTime::from_millis(101_000),
-    );
+    let mut now = LocalTime::from_millis(1000);
+    let end = LocalTime::from_millis(101_000);
     let mut out = Outbox::new();
     while now < end {
         generator.tick(now, &mut out);

@@ -109,7 +109,8 @@ fn every_client_obtains_and_releases_its_leases() {
 #[test]
 fn final_releases_may_outlast_the_grace_period() {
     let responder = Responder::start(Server::new(Quirk::None), 0);
-    let (rate_per_sec, grace) = (Some(20.0), Duration::from_secs(1));
+    let rate_per_sec = Some(20.0);
+    let grace = Duration::from_secs(1);
     let plan = Plan {
         release_at_end: true,
         rate_per_sec,
@@ -191,7 +192,9 @@ fn due_renewals_do_not_queue_behind_new_clients() {
     let responder = Responder::start(Server::new(Quirk::None), 0);
     let mut plan = plan(&[&responder], 10_000);
     plan.behaviour.renew_after = Some(Duration::from_millis(100));
-    (plan.rate_per_sec, plan.in_flight, plan.renews_when_due) = (Some(100.0), None, true);
+    plan.rate_per_sec = Some(100.0);
+    plan.in_flight = None;
+    plan.renews_when_due = true;
     let report = run(plan, |s| s.renewals_answered > 20).report;
     assert!(report.renewals_answered > 20, "{report}");
 }

@@ -32,8 +32,12 @@ fn shadow(network: &str) -> Shadow {
 
 /// Runs Solicit, Request, Renew and Release for 50 clients. The shadow sees only message types of `from` and above.
 fn differences(live: &str, ours: &str, from: u8) -> Vec<String> {
-    let (mut live, mut shadow, mut at) = (shadow(live), shadow(ours), Duration::ZERO);
-    let (client, server) = ("fe80::c".parse().unwrap(), "ff02::1:2".parse().unwrap());
+    let mut live = shadow(live);
+    let mut shadow = shadow(ours);
+    let mut at = Duration::ZERO;
+    let client = "fe80::c".parse().unwrap();
+    let server = "ff02::1:2".parse().unwrap();
+
     for number in 0..50 {
         let mut last: Option<Vec<u8>> = None;
         for kind in [1, 3, 5, 8] {
@@ -87,6 +91,7 @@ fn differences(live: &str, ours: &str, from: u8) -> Vec<String> {
             }
         }
     }
+
     shadow.advance_to(at + Duration::from_secs(10));
     shadow
         .finish()

@@ -524,8 +524,9 @@ fn omitted_shard_count_is_sent_as_zero() {
     assert_eq!(shards(&format!("{AUTO_NETWORK}shards = 4\n")), 4);
 }
 
+// Covers FO-102.
 #[test]
-fn fo_102_auto_errors_have_line_and_field() {
+fn auto_errors_have_line_and_field() {
     let text = AUTO_NETWORK.replace(
         "[\"fe-a\", \"fe-b\", \"fe-c\"]",
         "[\"fe-a\", \"fe-a\"]\nshards = 3",

@@ -123,6 +123,7 @@ fn mutate(rng: &mut SmallRng, text: &mut String, others: &[String]) {
         lines.splice(at..(at + 1).min(lines.len()), new);
         lines.join("\n") + "\n"
     };
+
     match rng.random_range(0..8) {
         // Replaces a value.
         0..=2 => {
@@ -134,7 +135,8 @@ fn mutate(rng: &mut SmallRng, text: &mut String, others: &[String]) {
         }
         3 => *text = with(line(rng), Vec::new()),
         4 => {
-            let (from, at) = (line(rng), line(rng));
+            let from = line(rng);
+            let at = line(rng);
             if let (Some(moved), Some(old)) = (lines.get(from), lines.get(at)) {
                 *text = with(at, vec![moved.clone(), old.clone()]);
             }
@@ -142,11 +144,13 @@ fn mutate(rng: &mut SmallRng, text: &mut String, others: &[String]) {
         // Replaces a line by one of another file.
         5 => {
             let other: Vec<&str> = others[rng.random_range(0..others.len())].lines().collect();
-            let (at, from) = (line(rng), rng.random_range(0..other.len()));
+            let at = line(rng);
+            let from = rng.random_range(0..other.len());
             *text = with(at, vec![other[from].to_owned()]);
         }
         6 => {
-            let (from, count) = (offset(rng, text), rng.random_range(1..8));
+            let from = offset(rng, text);
+            let count = rng.random_range(1..8);
             let end = text[from..]
                 .char_indices()
                 .nth(count)
@@ -164,8 +168,9 @@ fn mutate(rng: &mut SmallRng, text: &mut String, others: &[String]) {
     }
 }
 
+// Covers SEC-06.
 #[test]
-fn sec_06_mutated_files_never_panic_and_errors_have_lines() {
+fn mutated_files_never_panic_and_errors_have_lines() {
     let mut originals = examples();
     assert!(
         originals.len() >= 5,
@@ -187,8 +192,9 @@ fn sec_06_mutated_files_never_panic_and_errors_have_lines() {
     }
 }
 
+// Covers SEC-06.
 #[test]
-fn sec_06_deeply_nested_values_are_refused() {
+fn deeply_nested_values_are_refused() {
     for open in ["[", "{ a = ", "[[", "a.", "[{ a = "] {
         for depth in [10, 100, 10_000, 100_000] {
             for before in ["[[link]]\nname = ", ""] {

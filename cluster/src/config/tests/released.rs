@@ -130,6 +130,7 @@ fn commands_and_flags_of_earlier_releases_are_still_there() {
     let mut cli = Cli::command();
     // Propagates global flags to the subcommands.
     cli.build();
+
     for dir in releases("help") {
         for entry in std::fs::read_dir(dir.join("help")).unwrap() {
             let path = entry.unwrap().path();
@@ -147,7 +148,8 @@ fn commands_and_flags_of_earlier_releases_are_still_there() {
                     .find_subcommand(word)
                     .unwrap_or_else(|| panic!("`{word}` of {usage} is gone"));
             }
-            let (mut positionals, mut option) = (0, None);
+            let mut positionals = 0;
+            let mut option = None;
             // Long options are indented further than prose that was wrapped before one.
             let is_prose = |line: &str| line.starts_with("--") || line.starts_with("  --");
             for line in old

@@ -56,8 +56,9 @@ fn warns_about_mac_as_duid_and_split_pools() {
     );
 }
 
+// Covers PD-08.
 #[test]
-fn pd_08_warns_if_every_prefix_pool_has_exclusion() {
+fn warns_if_every_prefix_pool_has_exclusion() {
     let dir = tempfile::tempdir().unwrap();
     let one = "[[relationship]]\nname = \"r1\"\nprimary = \"fe-a\"\npools = [\"a\", \"p\"]\n";
     let excluding = network(one).replace(
@@ -131,14 +132,16 @@ fn warns_about_unusable_duids_lengths_and_servers() {
     ));
 }
 
+// Covers SEC-05.
 #[test]
-fn sec_05_warns_about_relay_spoofing_and_insecure_loopback() {
+fn warns_about_relay_spoofing_and_insecure_loopback() {
     let dir = tempfile::tempdir().unwrap();
     let frontend = |interfaces: &str| {
         format!(
             "insecure_loopback = true\n[frontend]\nname = \"fe-a\"\ncluster = \"home\"\nstore = [\"127.0.0.1:7001\"]\n{interfaces}"
         )
     };
+
     let both = "[[interface]]\nname = \"eth0\"\nlink = \"lan\"\nrelays = true\n";
     let output = warnings(dir.path(), &frontend(both));
     let output: Vec<&str> = output
@@ -158,6 +161,7 @@ fn sec_05_warns_about_relay_spoofing_and_insecure_loopback() {
         relays.starts_with("file.toml:9: warning: interface[1].relays: eth0 also serves clients directly, so any host on it can pose as a relay"),
         "{relays}"
     );
+
     let separate = "[[interface]]\nname = \"eth0\"\nlink = \"lan\"\n[[interface]]\nname = \"eth1\"\nrelays = true\n";
     assert!(!warnings(dir.path(), &frontend(separate)).contains("pose as a relay"));
 }

@@ -188,10 +188,8 @@ mod tests {
 
     #[test]
     fn finds_port_owner_by_address_for_ipv4_and_ipv6() {
-        let (tcp, udp) = (
-            TcpListener::bind("127.0.0.1:0").unwrap(),
-            UdpSocket::bind("[::1]:0").unwrap(),
-        );
+        let tcp = TcpListener::bind("127.0.0.1:0").unwrap();
+        let udp = UdpSocket::bind("[::1]:0").unwrap();
         let owner = |role, address| {
             Port {
                 role,
@@ -200,7 +198,9 @@ mod tests {
             }
             .owner()
         };
-        let (tcp, udp) = (tcp.local_addr().unwrap(), udp.local_addr().unwrap());
+
+        let tcp = tcp.local_addr().unwrap();
+        let udp = udp.local_addr().unwrap();
         let any = SocketAddr::new(Ipv6Addr::UNSPECIFIED.into(), udp.port());
         for found in [
             owner(Role::Store, tcp),

@@ -94,7 +94,8 @@ fn steps_require_order_and_cluster_or_force() {
 #[test]
 fn interrupted_steps_resume() {
     let (tmp, dir, anna) = site();
-    let (old, old_ca) = (copy_files(&anna, &tmp), fs::read(&anna.ca).unwrap());
+    let old = copy_files(&anna, &tmp);
+    let old_ca = fs::read(&anna.ca).unwrap();
     step(&dir, "trust").unwrap();
     let both = load(&anna).trusted().to_vec();
     assert_eq!(both.len(), 2);
@@ -127,10 +128,8 @@ fn interrupted_steps_resume() {
     }
 
     // Interrupted after removing the old CA certificate, but before its CRL and key.
-    let (lists, key) = (
-        fs::read(dir.join("crl.pem")).unwrap(),
-        fs::read(dir.join("old.key")).unwrap(),
-    );
+    let lists = fs::read(dir.join("crl.pem")).unwrap();
+    let key = fs::read(dir.join("old.key")).unwrap();
     step(&dir, "finish --force").unwrap();
     fs::write(dir.join("crl.pem"), lists).unwrap();
     fs::write(dir.join("old.key"), key).unwrap();
@@ -143,7 +142,9 @@ fn interrupted_steps_resume() {
 #[test]
 fn revocation_holds_under_both_cas() {
     let (tmp, dir, anna) = site();
-    let (bob, carl, dora) = (issue(&dir, "bob"), issue(&dir, "carl"), issue(&dir, "dora"));
+    let bob = issue(&dir, "bob");
+    let carl = issue(&dir, "carl");
+    let dora = issue(&dir, "dora");
     let [old_anna, old_carl, old_dora] = [&anna, &carl, &dora].map(|files| copy_files(files, &tmp));
     let ca = || CertificateAuthority::open(&dir).unwrap();
     let is_locked_out = |files: &TlsFiles| {
@@ -174,10 +175,8 @@ fn revocation_holds_under_both_cas() {
 #[test]
 fn certificate_in_other_dir_blocks_finish_until_reissued() {
     let (tmp, dir, _) = site();
-    let (home, ca) = (
-        tmp.path().join("home"),
-        CertificateAuthority::open(&dir).unwrap(),
-    );
+    let home = tmp.path().join("home");
+    let ca = CertificateAuthority::open(&dir).unwrap();
     let bob = ca
         .issue(Role::Viewer, "bob", Validity::days(9).unwrap(), &home)
         .unwrap()
@@ -197,6 +196,7 @@ fn certificate_in_other_dir_blocks_finish_until_reissued() {
         .concat(),
     )
     .unwrap();
+
     step(&dir, "trust").unwrap();
     step(&dir, "reissue --force").unwrap();
     let refused = step(&dir, "finish").unwrap_err();
@@ -204,6 +204,7 @@ fn certificate_in_other_dir_blocks_finish_until_reissued() {
         refused.kind == ExitKind::NeedsAttention && refused.message.contains("viewer/bob"),
         "{refused}"
     );
+
     step(&dir, &format!("reissue {}", home.display())).unwrap();
     step(&dir, &format!("finish --force {}", home.display())).unwrap();
     let bob = load(&bob);

@@ -5,7 +5,8 @@ use super::*;
 #[test]
 fn two_hundred_vlans_are_the_same_in_both_forms() {
     let mut compact = "pool_defaults.delegated_length = 56\n".to_owned();
-    let (mut expanded, mut pools) = (String::new(), Vec::new());
+    let mut expanded = String::new();
+    let mut pools = Vec::new();
     for n in 1..=200 {
         let link = format!("\n[[link]]\nname = 'v{n}'\nprefixes = ['2001:db8:{n}::/64']\n");
         let addresses = format!("addresses = '2001:db8:{n}::/64'");
@@ -18,6 +19,7 @@ fn two_hundred_vlans_are_the_same_in_both_forms() {
         pools.extend([format!("v{n}-addresses"), format!("v{n}-prefixes")]);
     }
     assert_eq!(compact.lines().count(), 1001);
+
     let main = |rest: &str| {
         format!("[[relationship]]\nname = 'main'\nprimary = 'a'\npools = {pools:?}\n{rest}")
     };
@@ -33,10 +35,8 @@ fn two_hundred_vlans_are_the_same_in_both_forms() {
             "[auto]\nfrontends = ['a', 'b', 'c']".to_owned(),
         ),
     ] {
-        let (compact, expanded) = (
-            read(&format!("{short}\n{compact}")),
-            read(&format!("{expanded}{long}")),
-        );
+        let compact = read(&format!("{short}\n{compact}"));
+        let expanded = read(&format!("{expanded}{long}"));
         assert!(
             compact.network == expanded.network && compact.to_wire() == expanded.to_wire(),
             "{short}"

@@ -133,8 +133,9 @@ fn everything_file_overrides_defaults() {
     assert_eq!(wire.pools[2].valid_lifetime_secs, 4 * 3600, "the network's");
 }
 
+// Covers OP-05, SV-202.
 #[test]
-fn op_05_sv_202_options_are_sorted_by_code_and_keep_force_flag() {
+fn options_are_sorted_by_code_and_keep_force_flag() {
     let options = options_of(
         "[options]\nforce = [\"vendor_options.9\", \"250\"]\ndomain_search = [\"a\"]\ndns_servers = [\"::1\"]\n\
          raw = { 250 = \"0x01\" }\nvendor_options = { 10 = { 1 = \"a\" }, 9 = { 1 = \"b\" } }\n",
@@ -160,8 +161,9 @@ fn op_05_sv_202_options_are_sorted_by_code_and_keep_force_flag() {
     assert_eq!(short, expected);
 }
 
+// Covers OP-02, SV-106.
 #[test]
-fn op_02_sv_106_server_duids_of_every_type() {
+fn server_duids_of_every_type_are_read() {
     let duid = |text: &str| {
         let relationship =
             format!("[[relationship]]\nname = \"r\"\nprimary = \"fe-a\"\nserver_duid = {text}\n");
@@ -171,6 +173,7 @@ fn op_02_sv_106_server_duids_of_every_type() {
             .server_duid
             .clone()
     };
+
     assert_eq!(duid("\"uuid\""), Vec::<u8>::new(), "the store generates it");
     assert_eq!(duid("\"00:03:00:01:0a\""), [0, 3, 0, 1, 10]);
     assert_eq!(duid("\"0x000300010a\""), [0, 3, 0, 1, 10]);

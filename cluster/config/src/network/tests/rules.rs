@@ -3,8 +3,9 @@
 use super::*;
 use crate::error;
 
+// Covers SEC-04.
 #[test]
-fn sec_04_empty_allow_list_is_refused() {
+fn empty_allow_list_is_refused() {
     let text = "[server]\nrelays = []\n[[link]]\nname = \"lan\"\nprefixes = [\"2001:db8:1::/64\"]\nclasses = []\n\
                 [[pool]]\nname = \"p\"\nlink = \"lan\"\naddresses = \"2001:db8:1::/64\"\nclasses = []\n\
                 [auto]\nfrontends = [\"fe-a\"]\n";
@@ -16,8 +17,9 @@ n.toml:11: pool[1].classes: must not be empty; omit the key to allow all"
     );
 }
 
+// Covers SV-153.
 #[test]
-fn sv_153_shadowed_link_is_reported_at_its_selector() {
+fn shadowed_link_is_reported_at_its_selector() {
     let links = "[[link]]\nname = \"a\"\ninterface_id = \"port 7\"\n\
                  [[link]]\nname = \"b\"\nprefixes = [\"2001:db8:2::/64\"]\ninterface_id = \"port 7\"\n";
     assert_eq!(
@@ -71,8 +73,9 @@ n.toml:13: pool[2].preferred_lifetime: must be greater than 0 and at most the va
     assert!(output.contains(message), "{output}");
 }
 
+// Covers SV-176.
 #[test]
-fn sv_176_relay_supplied_list_is_validated_and_may_be_empty() {
+fn relay_supplied_list_is_validated_and_may_be_empty() {
     let server = |codes: &str| format!("[server]\nrelay_supplied = {codes}\n{MINIMAL}");
     assert_eq!(
         errors(&server("[70000]")),
@@ -175,8 +178,9 @@ fn a_class_without_a_test_is_warned_of_unless_a_host_lists_it() {
     );
 }
 
+// Covers SV-157.
 #[test]
-fn sv_157_a_class_with_an_expression_reads_back_and_its_mistakes_have_their_lines() {
+fn a_class_with_an_expression_reads_back_and_its_mistakes_have_their_lines() {
     let class = |rest: &str| format!("[[class]]\nname = \"c\"\n{rest}\n{MINIMAL}");
     let config = read(&class(
         "test = '''link('lan') and\n match('a\\.b', fqdn)'''\npreference = 0\nlimits = { leases_per_client = 2 }",
@@ -188,6 +192,7 @@ fn sv_157_a_class_with_an_expression_reads_back_and_its_mistakes_have_their_line
         "{written}"
     );
     assert_eq!(config.network.classes[0].preference, Some(0));
+
     for (rest, expected) in [
         ("test = \" \"", "n.toml:3: class[1].test: must not be empty"),
         (
@@ -218,6 +223,7 @@ fn sv_157_a_class_with_an_expression_reads_back_and_its_mistakes_have_their_line
         let diagnostics = errors(&class(rest));
         assert!(diagnostics.contains(expected), "{diagnostics}");
     }
+
     let warnings = read(&class("test = \"pkt6.msgtype == '1'\""))
         .network
         .warnings();

@@ -135,7 +135,8 @@ fn every_key_is_documented_and_used_in_everything_file() {
 #[test]
 fn schema_accepts_valid_files_and_rejects_mistakes() {
     // Compiling also validates the schema against the meta-schema.
-    let (mut compiler, mut schemas) = (boon::Compiler::new(), boon::Schemas::new());
+    let mut compiler = boon::Compiler::new();
+    let mut schemas = boon::Schemas::new();
     compiler.add_resource("urn:network", schema()).unwrap();
     let compiled = compiler.compile("urn:network", &mut schemas).unwrap();
     let validate = |text: &str| {
@@ -145,10 +146,12 @@ fn schema_accepts_valid_files_and_rejects_mistakes() {
             .validate(&document, compiled)
             .map_err(|error| format!("{error:#}"))
     };
+
     let spelled_out = network_toml(&read(EVERYTHING).network).unwrap();
     for text in [EVERYTHING, COMPACT, MINIMAL, &spelled_out] {
         assert_eq!(validate(text), Ok(()), "{text}");
     }
+
     for (right, mistake) in [
         ("rapid_commit = true", "rapid_comit = true"),
         ("rapid_commit = true", "rapid_commit = \"yes\""),

@@ -18,10 +18,8 @@ fn expect([top, link, pool]: [&str; 3], expected: &str) {
 #[test]
 fn links_that_no_relay_can_select() {
     let first = |select| format!("[[link]]\nname = 'first'\nregister_addresses = true\n{select}");
-    let (wide, narrow) = (
-        "interface_id = 'a'",
-        "select = [{ relay = '2001:db8::1', interface_id = 'a' }]",
-    );
+    let wide = "interface_id = 'a'";
+    let narrow = "select = [{ relay = '2001:db8::1', interface_id = 'a' }]";
     expect([&first(wide), narrow, ""], "link `first` comes first");
     expect([&first(narrow), wide, ""], "");
     expect(
@@ -40,13 +38,16 @@ fn links_that_no_relay_can_select() {
 fn classes_that_exclude_every_client() {
     let classes =
         |a: &str| format!("class = [{{ name = 'a', {a} }}, {{ name = 'b', test = 'unknown' }}]");
-    let (a, b) = ("classes = ['a']", "classes = ['b']");
+    let a = "classes = ['a']";
+    let b = "classes = ['b']";
+
     for test in ["member('ALL')", "link('lan')"] {
         expect(
             [&classes(&format!("drop = true, test = \"{test}\"")), "", ""],
             "`lan` is never served",
         );
     }
+
     let dropped = classes("drop = true, user_class = 'x'");
     expect(
         [&dropped, a, ""],

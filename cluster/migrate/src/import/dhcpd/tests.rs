@@ -14,10 +14,8 @@ const CAMPUS: &str = include_str!("../dhcpd6.conf");
 
 fn convert(text: &str, hosts: Option<&str>) -> Result<Imported, String> {
     let dir = tempfile::tempdir().unwrap();
-    let (file, frontend) = (
-        dir.path().join("dhcpd6.conf"),
-        vec![FrontendId::new("fe-a").unwrap()],
-    );
+    let file = dir.path().join("dhcpd6.conf");
+    let frontend = vec![FrontendId::new("fe-a").unwrap()];
     std::fs::write(&file, text).unwrap();
     import(&Settings {
         file,
@@ -116,10 +114,8 @@ fn blocks_become_links_pools_classes_and_hosts() {
 
 #[test]
 fn csv_hosts_match_inline_hosts() {
-    let (separate, dir) = (
-        convert(CAMPUS, Some("hosts.csv")).unwrap(),
-        tempfile::tempdir().unwrap(),
-    );
+    let separate = convert(CAMPUS, Some("hosts.csv")).unwrap();
+    let dir = tempfile::tempdir().unwrap();
     assert_eq!(network(&separate).hosts, []);
     let file = dir.path().join("hosts.csv");
     std::fs::write(&file, separate.hosts.unwrap()).unwrap();

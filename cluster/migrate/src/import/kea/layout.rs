@@ -25,7 +25,8 @@ pub(super) struct PoolRange<'k> {
 
 impl PoolRange<'_> {
     pub(super) fn text(&self) -> String {
-        let (first, last) = (self.parts[0], self.parts[self.parts.len() - 1]);
+        let first = self.parts[0];
+        let last = self.parts[self.parts.len() - 1];
         match Prefix::containing(last.last_bits(), self.delegated_length.unwrap_or(128)) {
             Ok(end) if first != last => format!("{}-{}", first.ip(), end.ip()),
             _ => format!("{}/{}", first.ip(), first.len_bits()),

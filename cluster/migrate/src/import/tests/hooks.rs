@@ -83,18 +83,21 @@ fn radius_becomes_a_lookup_and_a_hook_without_secrets() {
         "accounting": { "servers": [{ "name": "192.0.2.1", "port": 1646, "secret": "xyz123" }] } }"#;
     let imported = with_hook("radius", parameters, SUBNET);
     assert_eq!(network(&imported).to_wire().links[0].lookup, "radius");
+
     let all = imported.text.clone() + &imported.report.text(true);
     assert!(
         !imported.report.affects_clients() && !all.contains("xyz123") && !all.contains("hunter2"),
         "{all}"
     );
+
     let lines = imported
         .text
         .lines()
         .skip(1)
         .map_while(|line| line.strip_prefix("# "));
     let node: toml::Table = Vec::from_iter(lines).join("\n").parse().unwrap();
-    let (lookup, hook) = (&node["lookup"][0], &node["hook"][0]);
+    let lookup = &node["lookup"][0];
+    let hook = &node["hook"][0];
     assert_eq!(
         [&lookup["radius"][0], &hook["radius"][0]].map(toml::Value::as_str),
         [Some("[2001:db8::1]:1812"), Some("192.0.2.1:1646")]

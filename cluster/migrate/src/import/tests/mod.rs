@@ -23,10 +23,8 @@ fn import_files(files: &[(&str, &[u8])]) -> Result<Imported, String> {
     for (name, bytes) in files.iter() {
         fs::write(dir.path().join(name), bytes).unwrap();
     }
-    let (file, frontend) = (
-        dir.path().join(files[0].0),
-        vec![FrontendId::new("fe-a").unwrap()],
-    );
+    let file = dir.path().join(files[0].0);
+    let frontend = vec![FrontendId::new("fe-a").unwrap()];
     kea::import(&Settings {
         file,
         frontend,
@@ -229,10 +227,8 @@ fn accepts_bom_crlf_utf16_includes_and_config_get_output() {
         .flat_map(u16::to_le_bytes)
         .collect();
     let (head, tail) = CAMPUS.split_at(CAMPUS.find("\"subnet6\"").unwrap());
-    let (windows, including) = (
-        format!("\u{feff}{}", CAMPUS.replace('\n', "\r\n")),
-        format!("{head}<?include \"tail.json\"?>"),
-    );
+    let windows = format!("\u{feff}{}", CAMPUS.replace('\n', "\r\n"));
+    let including = format!("{head}<?include \"tail.json\"?>");
     let response = format!("[{{ \"result\": 0, \"arguments\": {CAMPUS} }}]");
     for bytes in [
         windows.as_bytes(),
@@ -328,11 +324,10 @@ fn host_inherits_subnet_settings_and_always_send() {
                 { "subnet": "2001:db8:2::/64", "valid-lifetime": 2400, "client-class": "a", "option-data": [{ "code": 23, "data": "::2" }],
                   "reservations": [{ "duid": "00030001", "ip-addresses": ["2001:db8:2::7"] }] }] }] } }"#,
     );
+
     let network = network(&imported);
-    let (host, global) = (
-        &network.to_wire().hosts[0],
-        network.to_wire().options.as_ref().unwrap(),
-    );
+    let host = &network.to_wire().hosts[0];
+    let global = network.to_wire().options.as_ref().unwrap();
     assert_eq!(
         (host.preferred_lifetime_secs, host.valid_lifetime_secs),
         (1500, 2400)
