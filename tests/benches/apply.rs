@@ -132,7 +132,9 @@ impl World {
     fn promises(&mut self, from: u64) -> Arc<SessionBatch> {
         let now = ClusterTime::from_millis(self.time_ms);
         let network = Arc::clone(self.machine.network().unwrap());
-        let (pool, link) = (&network.pools[0], network.links[0].id);
+        let pool = &network.pools[0];
+        let link = network.links[0].id;
+
         let updates = (from..from + BATCH).map(|n| {
             // An odd factor permutes the 2^30 slots of the range.
             let slot = n.wrapping_mul(0x2545_F491) & ((1 << 30) - 1);
@@ -158,6 +160,7 @@ impl World {
                 extra: Some(relayed(n)),
             }
         });
+
         let updates = updates.collect();
         Arc::new(self.batch(updates))
     }

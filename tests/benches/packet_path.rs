@@ -122,7 +122,9 @@ fn engine_with(classes: Vec<v1::Class>) -> Engine {
         limits: Limits::default(),
     };
     let mut engine = Engine::new(settings);
-    let (mut sink, mut sent) = (Sink::default(), Vec::new());
+    let mut sink = Sink::default();
+    let mut sent = Vec::new();
+
     engine.set_interfaces(vec![Interface {
         index: 1,
         name: "eth0".into(),
@@ -131,6 +133,7 @@ fn engine_with(classes: Vec<v1::Class>) -> Engine {
     }]);
     engine.connected(NOW);
     engine.drain(NOW, &mut sent);
+
     let welcome = Welcome {
         applied_nonce: 0,
         cluster: ClusterId(1),
@@ -155,6 +158,7 @@ fn engine_with(classes: Vec<v1::Class>) -> Engine {
     };
     engine.apply(NOW, FromStore::Load(load), &mut sink);
     engine.drain(NOW, &mut sent);
+
     let mut events: Vec<StoreEvent> = (0..2)
         .map(|range_index| {
             StoreEvent::Range(RangeRecord {
@@ -182,6 +186,7 @@ fn engine_with(classes: Vec<v1::Class>) -> Engine {
             }));
         }
     }
+
     engine.apply(
         NOW,
         FromStore::Entry(StreamEntry {
@@ -296,7 +301,8 @@ fn with_hosts(c: &mut Criterion) {
     let address = |n: u32| Ipv6Addr::new(0x2001, 0xdb8, 1, 0, 7, 0, 0, 0).to_bits() + u128::from(n);
     let host_events = |n: u32| {
         let prefix = Prefix::address(address(n));
-        let (link, fixed) = ("lan".into(), vec![prefix.into()]);
+        let link = "lan".into();
+        let fixed = vec![prefix.into()];
         let raw = v1::Host {
             name: n.to_string(),
             link,
@@ -305,10 +311,8 @@ fn with_hosts(c: &mut Criterion) {
             ..Default::default()
         };
         let host = Host::try_from(&raw).expect("a valid host");
-        let (key, bounds) = (
-            Some(host.key.clone()),
-            FixedBounds::from_wire(86_400_000, 172_800),
-        );
+        let key = Some(host.key.clone());
+        let bounds = FixedBounds::from_wire(86_400_000, 172_800);
         let reservation = Reservation {
             holder: None,
             prefix,
@@ -325,6 +329,7 @@ fn with_hosts(c: &mut Criterion) {
         ]
         .map(StoreEvent::Host)
     };
+
     let mut engine = engine();
     let events = (CLIENTS..CLIENTS + HOSTS).flat_map(host_events).collect();
     engine.apply(
@@ -335,6 +340,7 @@ fn with_hosts(c: &mut Criterion) {
         }),
         &mut Sink::default(),
     );
+
     let mut group = c.benchmark_group("million_hosts");
     let solicits: Vec<_> = (0..CLIENTS)
         .map(|n| message(msg::SOLICIT, n, false, None))
@@ -342,10 +348,12 @@ fn with_hosts(c: &mut Criterion) {
     group.bench_function("solicit", |b| {
         b.iter_custom(|rounds| cycle(&mut engine, &solicits, rounds))
     });
+
     let renews = prepare_renews(&mut engine, 0..CLIENTS);
     group.bench_function("renew", |b| {
         b.iter_custom(|rounds| cycle(&mut engine, &renews, rounds))
     });
+
     let renews = prepare_renews(
         &mut engine,
         (0..CLIENTS).map(|n| CLIENTS + n * (HOSTS / CLIENTS)),
@@ -353,6 +361,7 @@ fn with_hosts(c: &mut Criterion) {
     group.bench_function("renew_of_a_host", |b| {
         b.iter_custom(|rounds| cycle(&mut engine, &renews, rounds))
     });
+
     group.finish();
 }
 

@@ -33,9 +33,12 @@ fn chart(metrics: &Metrics, title: &str, metric: &str) -> Option<String> {
         .collect();
     bars.sort_by(|one, other| other.1.total_cmp(&one.1));
     let longest = bars.first()?.1;
-    let (mut shapes, mut top) = (String::new(), ROW_HEIGHT + 12);
+
+    let mut shapes = String::new();
+    let mut top = ROW_HEIGHT + 12;
     for (name, value) in bars {
-        let (width, line) = (value / longest * BARS_WIDTH, top + 14);
+        let width = value / longest * BARS_WIDTH;
+        let line = top + 14;
         let colour = if name.starts_with("Leasehold") {
             "#1f6feb"
         } else {
@@ -52,6 +55,7 @@ fn chart(metrics: &Metrics, title: &str, metric: &str) -> Option<String> {
         );
         top += ROW_HEIGHT;
     }
+
     Some(format!(
         "<svg xmlns='http://www.w3.org/2000/svg' width='730' height='{}' role='img' font-family='sans-serif' font-size='13'>\n\
          <title>{title}</title><rect width='100%' height='100%' fill='#fff'/>\n\

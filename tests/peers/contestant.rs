@@ -144,7 +144,9 @@ impl Contestant {
         program: Option<&Path>,
     ) -> Result<RunningServer<'lab>> {
         lab.wire_to_relay()?;
-        let (mut cluster, mut database) = (None, None);
+
+        let mut cluster = None;
+        let mut database = None;
         let processes = match self {
             Self::Leasehold
             | Self::LeaseholdDirect
@@ -168,6 +170,7 @@ impl Contestant {
                 vec![spawn_ready(lab, Side::A, &argv, "canned answers")?]
             }
         };
+
         Ok(RunningServer {
             cluster,
             _processes: processes,
@@ -280,10 +283,8 @@ pub(crate) fn spawn_ready(lab: &Lab, side: Side, argv: &[OsString], ready: &str)
 
 /// dhcpd always logs every message. `-q -f` sends that to syslog, which the lab does not run.
 fn dhcpd(lab: &Lab) -> Result<Proc> {
-    let (file, leases) = (
-        lab.dir().join("dhcpd6.conf"),
-        lab.dir().join("dhcpd6.leases"),
-    );
+    let file = lab.dir().join("dhcpd6.conf");
+    let leases = lab.dir().join("dhcpd6.leases");
     fs::write(&file, DHCPD)?;
     fs::write(&leases, "")?;
     let mut argv = debian::program("dhcpd")?.argv();

@@ -108,7 +108,8 @@ fn is_stopped(threads: &str) -> Result<bool> {
 
 /// When the kernel received the next datagram that waits.
 fn arrival(socket: &UdpSocket) -> Option<Duration> {
-    let (mut bytes, mut control) = ([0; 512], nix::cmsg_space!(TimeSpec));
+    let mut bytes = [0; 512];
+    let mut control = nix::cmsg_space!(TimeSpec);
     let mut buffers = [IoSliceMut::new(&mut bytes)];
     let read = recvmsg::<()>(
         socket.as_raw_fd(),

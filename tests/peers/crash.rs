@@ -67,7 +67,8 @@ fn run_round(
     let server = advertise
         .server_id()
         .context("the Advertise has no server identifier")?;
-    let (mut unreported, mut kept) = (0, 0);
+    let mut unreported = 0;
+    let mut kept = 0;
     for lease in outcome
         .held
         .iter()

@@ -41,10 +41,8 @@ fn run_round(lab: &Lab, program: Option<&Path>, metrics: &mut Metrics) -> Result
     cluster.run(without)?;
     cluster.wait_caught_up(without)?;
 
-    let (with, without) = (
-        cluster.process(with)?.pid(),
-        cluster.process(without)?.pid(),
-    );
+    let with = cluster.process(with)?.pid();
+    let without = cluster.process(without)?.pid();
     let cpu = || anyhow::Ok((cpu_time(with)?.used, cpu_time(without)?.used));
     // The history skips a renewal that follows the last one within minutes, unless it comes through another relay.
     for (metric, relay) in [("history.new", 0), ("history.renewed", 1)] {

@@ -79,10 +79,8 @@ fn renewing(generator: &Generator<'_>, seed: u64) -> Plan {
 fn replace(generator: &Generator<'_>, cluster: &mut Deployment<'_>, node: Node) -> Result<f64> {
     cluster.kill_node(node)?;
     fs::remove_dir_all(Deployment::data_dir(generator.lab, node)?)?;
-    let (started, address) = (
-        Instant::now(),
-        format!("[{}]:7547", generator.lab.store_address(node)?),
-    );
+    let started = Instant::now();
+    let address = format!("[{}]:7547", generator.lab.store_address(node)?);
     cluster.run(node)?;
     cluster
         .process(node)?
@@ -106,7 +104,8 @@ fn snapshot_peak(
             .context("the node has exited")
     };
     let state_name = Deployment::data_dir(generator.lab, node)?.join("state.current");
-    let (before, old_state) = (memory("VmRSS:")?, fs::read(&state_name)?);
+    let before = memory("VmRSS:")?;
+    let old_state = fs::read(&state_name)?;
     cluster.signal(node, Signal::SIGSTOP)?;
     generator.run_until(renewing(generator, seed), BEYOND_LOG)?;
     // Resets the recorded peak.

@@ -41,13 +41,15 @@ fn run_round(
     let name = &Contestant::Leasehold.name_with(program);
     let mut server = Contestant::Leasehold.start(lab, program)?;
     let generator = Contestant::Leasehold.generator(lab);
-    let (empty, started) = (usage::sample(), Instant::now());
+    let empty = usage::sample();
+    let started = Instant::now();
     for (seed, first) in (FILL_SEED..).zip((0..options.leases).step_by(CLIENTS_PER_RUN as usize)) {
         let clients = CLIENTS_PER_RUN.min(options.leases - first);
         generator.run_until(generator.plan(clients, seed), clients)?;
     }
     server.settle()?;
-    let (full, leases) = (usage::sample(), leases(&server)?);
+    let full = usage::sample();
+    let leases = leases(&server)?;
     metrics.record(name, "scale.leases", leases);
     metrics.record(
         name,
@@ -55,10 +57,8 @@ fn run_round(
         leases / started.elapsed().as_secs_f64(),
     );
     for kind in ["frontend", "store"] {
-        let (before, after) = (
-            usage::resident_bytes(&empty, kind),
-            usage::resident_bytes(&full, kind),
-        );
+        let before = usage::resident_bytes(&empty, kind);
+        let after = usage::resident_bytes(&full, kind);
         metrics.record(
             name,
             &format!("scale.{kind}_mib"),

@@ -18,7 +18,8 @@ pub(crate) struct ProcessUsage {
 pub(crate) type Usage = BTreeMap<u32, ProcessUsage>;
 
 pub(crate) fn sample() -> Usage {
-    let (mut usage, mut pending) = (Usage::new(), children(std::process::id()));
+    let mut usage = Usage::new();
+    let mut pending = children(std::process::id());
     while let Some(pid) = pending.pop() {
         pending.extend(children(pid));
         // The process may have exited in the meantime.

@@ -406,10 +406,8 @@ pub fn under_load_with(
     );
     renewers.finish_early();
     arrivals.finish_early();
-    let (renewers, arrivals) = (
-        renewers.join().expect("the run's outcome"),
-        arrivals.join().expect("the run's outcome"),
-    );
+    let renewers = renewers.join().expect("the run's outcome");
+    let arrivals = arrivals.join().expect("the run's outcome");
     expect_clean(what, &renewers);
     expect_clean(what, &arrivals);
     assert_eq!(renewers.report.clients_bound, 300);

@@ -108,7 +108,8 @@ fn fields(node: &Value) -> BTreeSet<String> {
 
 /// Asserts that `new` has every field of `old`, ignoring values.
 pub fn expect_fields(what: &str, old: &Value, new: &Value) {
-    let (old, new) = (fields(old), fields(new));
+    let old = fields(old);
+    let new = fields(new);
     let missing: Vec<&String> = old.difference(&new).collect();
     assert!(missing.is_empty(), "{what}: missing fields: {missing:?}");
 }

@@ -58,10 +58,8 @@ fn check_accepted(wire: &v1::Network, network: Network) {
     assert_eq!(network.pools.len(), wire.pools.len());
     for (at, pool) in network.pools.iter().enumerate() {
         let geometry = &pool.geometry;
-        let (first, last) = (
-            geometry.prefix_at(0),
-            geometry.prefix_at(geometry.last_slot()),
-        );
+        let first = geometry.prefix_at(0);
+        let last = geometry.prefix_at(geometry.last_slot());
         assert_eq!(geometry.slot_of(first), Some(0));
         assert_eq!(geometry.slot_of(last), Some(geometry.last_slot()));
         assert!(geometry.slots_of(geometry.last_range_index()).is_some());

@@ -56,7 +56,8 @@ fn as_server(data: &[u8]) {
 }
 
 fn is_within(whole: &[u8], part: &[u8]) -> bool {
-    let (whole, part) = (whole.as_ptr_range(), part.as_ptr_range());
+    let whole = whole.as_ptr_range();
+    let part = part.as_ptr_range();
     whole.start <= part.start && part.end <= whole.end
 }
 

@@ -134,7 +134,8 @@ fn step(fx: &mut Fixture, script: &mut Script<'_>, last: &mut Option<(Arrival, V
         22 => {
             let pool = script.pick(&[ADDRESSES, PREFIXES, PoolId(3), PoolId(4), PoolId(99)]);
             let range_index = u64::from(script.byte());
-            let (ownership, fresh) = (script.byte(), script.coin());
+            let ownership = script.byte();
+            let fresh = script.coin();
             fx.range(pool, range_index, ownership, fresh);
         }
         23 => {
@@ -183,7 +184,8 @@ fn step(fx: &mut Fixture, script: &mut Script<'_>, last: &mut Option<(Arrival, V
         }
         28 => {
             let network = script.byte();
-            let (resumed, batches_applied) = (script.coin(), script.coin());
+            let resumed = script.coin();
+            let batches_applied = script.coin();
             fx.connect(resumed, batches_applied, Some(network));
         }
         29 => fx.engine.disconnected(fx.now),

@@ -357,6 +357,7 @@ impl Fixture {
             let Some(batch) = self.pending.pop_front() else {
                 return;
             };
+
             let refused = batch.updates.iter().enumerate().filter_map(|(n, update)| {
                 let (each, refusal) = refusal?;
                 (n % each.max(1) == 0).then_some(UpdateOutcome {
@@ -364,8 +365,10 @@ impl Fixture {
                     refusal,
                 })
             });
-            let (sequence, refused) = (batch.sequence, refused.collect());
+            let sequence = batch.sequence;
+            let refused = refused.collect();
             self.answered = sequence;
+
             let stamp = self.cluster_now();
             self.event(StoreEvent::Batch(BatchOutcome {
                 sequence,
@@ -542,7 +545,8 @@ impl Fixture {
 
     /// Notifies the engine that a newer session has superseded it.
     pub(crate) fn supersede(&mut self) {
-        let (by, at) = (Epoch(self.epoch + 1), LogIndex(self.index + 1));
+        let by = Epoch(self.epoch + 1);
+        let at = LogIndex(self.index + 1);
         self.event(StoreEvent::Superseded { by, at });
     }
 }

@@ -185,14 +185,16 @@ impl Builder<'_> {
             }
             17 => {
                 for iaid in 0..script.below(40) {
-                    let (code, leases) = (script.pick(&[opt::IA_NA, opt::IA_PD]), script.below(4));
+                    let code = script.pick(&[opt::IA_NA, opt::IA_PD]);
+                    let leases = script.below(4);
                     let data = self.ia_data(script, code, u32::from(iaid), leases);
                     self.option(code, &data);
                 }
             }
             18 => {
                 // An IA with up to 255 leases.
-                let (code, count) = (script.pick(&[opt::IA_NA, opt::IA_PD]), script.byte());
+                let code = script.pick(&[opt::IA_NA, opt::IA_PD]);
+                let count = script.byte();
                 let data = self.ia_data(script, code, 1, count);
                 self.option(code, &data);
             }
@@ -201,7 +203,8 @@ impl Builder<'_> {
     }
 
     fn ia(&mut self, script: &mut Script<'_>, code: u16) {
-        let (iaid, leases) = (u32::from(script.below(4)), script.below(4));
+        let iaid = u32::from(script.below(4));
+        let leases = script.below(4);
         let data = self.ia_data(script, code, iaid, leases);
         self.option(code, &data);
     }
@@ -294,6 +297,7 @@ impl Builder<'_> {
             opt::AUTH,
             0xfff0,
         ];
+
         let inner = std::mem::take(&mut self.bytes);
         self.bytes.push(msg::RELAY_FORWARD);
         self.bytes.push(script.byte());
@@ -307,9 +311,11 @@ impl Builder<'_> {
         self.bytes.extend(prefix(13).ip().octets());
         debug_assert_eq!(self.bytes.len(), RELAY_HEADER_LEN);
         self.last = self.bytes.len();
+
         let form = script.byte();
         for _ in 0..form & 3 {
-            let (code, length) = (script.pick(&CODES), script.byte());
+            let code = script.pick(&CODES);
+            let length = script.byte();
             match length {
                 0..=31 => self.option(code, script.take(usize::from(length))),
                 32 => self.option(code, b"port-7"),
@@ -320,6 +326,7 @@ impl Builder<'_> {
                 64.. => self.option(code, &vec![length; usize::from(length - 63) * 64]),
             }
         }
+
         if form & 0xf0 != 0xf0 {
             self.option(opt::RELAY_MESSAGE, &inner);
         }

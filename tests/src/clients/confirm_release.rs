@@ -22,11 +22,13 @@ pub fn confirm(site: &mut ClientSite<'_>) -> Result<()> {
     let (supported, unsupported) = address_clients(site);
     let all = [&supported[..], &unsupported].concat();
     reboot(site, &all, None)?;
+
     let since = site.now()?;
     site.kill_active()?;
     for index in &all {
         site.subjects[*index].client.restart()?;
     }
+
     for index in &supported {
         let exchange = wait_for_reply(site, *index, kind::CONFIRM, since)?;
         let subject = &site.subjects[*index];
@@ -44,6 +46,7 @@ pub fn confirm(site: &mut ClientSite<'_>) -> Result<()> {
             "Success, address used again",
         );
     }
+
     for index in &unsupported {
         let before = site.subjects[*index].held.clone();
         let replies = site.wait_obtained(*index, since)?;
@@ -53,16 +56,15 @@ pub fn confirm(site: &mut ClientSite<'_>) -> Result<()> {
             "{subject:?} held {before:?}, now {:?}",
             replies.leases
         );
-        let (program, reason) = (
-            subject.client.program(),
-            subject.client.unsupported_reason(Ability::Confirm),
-        );
+        let program = subject.client.program();
+        let reason = subject.client.unsupported_reason(Ability::Confirm);
         let why = reason.unwrap_or_default();
         let responder = site.responder_note(&replies.from);
         let remark =
             format!("no Confirm: {why}; its Solicit was given the same address{responder}");
         site.add_row(program, "confirm after reboot", None, remark);
     }
+
     site.recover()
 }
 
@@ -75,11 +77,13 @@ pub fn confirm(site: &mut ClientSite<'_>) -> Result<()> {
 pub fn confirm_elsewhere(site: &mut ClientSite<'_>) -> Result<()> {
     let (supported, unsupported) = address_clients(site);
     reboot(site, &supported, Some(Place::Relayed))?;
+
     let since = site.now()?;
     site.kill_active()?;
     for index in &supported {
         site.subjects[*index].client.restart()?;
     }
+
     let pool = site.config().relayed_addresses;
     for index in &supported {
         let exchange = wait_for_reply(site, *index, kind::CONFIRM, since)?;
@@ -104,15 +108,18 @@ pub fn confirm_elsewhere(site: &mut ClientSite<'_>) -> Result<()> {
             "NotOnLink, then an address of that link",
         );
     }
+
     for index in unsupported {
         let subject = &site.subjects[index];
         let why = subject
             .client
             .unsupported_reason(Ability::Confirm)
             .unwrap_or_default();
-        let (program, remark) = (subject.client.program(), format!("not run: {why}"));
+        let program = subject.client.program();
+        let remark = format!("not run: {why}");
         site.add_row(program, "confirm on another link", None, remark);
     }
+
     site.recover()
 }
 
@@ -124,6 +131,7 @@ pub fn confirm_elsewhere(site: &mut ClientSite<'_>) -> Result<()> {
 pub fn release(site: &mut ClientSite<'_>) -> Result<()> {
     let since = site.now()?;
     site.kill_active()?;
+
     let all: Vec<usize> = (0..site.subjects.len()).collect();
     for (program, list) in site.by_program(&all) {
         let reason = site.subjects[list[0]]
@@ -133,19 +141,23 @@ pub fn release(site: &mut ClientSite<'_>) -> Result<()> {
             site.add_row(program, "release", None, format!("not run: {why}"));
             continue;
         }
+
         for index in &list {
             let subject = &mut site.subjects[*index];
             let released = subject.client.release();
             released.with_context(|| format!("{subject:?} could not release"))?;
         }
+
         for index in &list {
             let exchange = wait_for_reply(site, *index, kind::RELEASE, since)?;
-            let (subject, reply) = (&site.subjects[*index], &exchange.reply);
+            let subject = &site.subjects[*index];
+            let reply = &exchange.reply;
             ensure!(
                 reply.status == Some(status::SUCCESS) && reply.ias.is_empty(),
                 "{subject:?} received {reply:?}"
             );
         }
+
         site.wait_recorded(&list, &["RELEASED", "PENDING-FREE", "FREE", "FREE-BACKUP"])?;
         let results: Vec<_> = list
             .iter()
@@ -162,6 +174,7 @@ pub fn release(site: &mut ClientSite<'_>) -> Result<()> {
             .collect();
         site.add_rows("release", &results, "recorded in the store");
     }
+
     site.recover()
 }
 

@@ -38,7 +38,8 @@ pub fn decline(site: &mut ClientSite<'_>) -> Result<()> {
             .client
             .unsupported_reason(Ability::Decline)
             .unwrap_or_default();
-        let (program, note) = (subject.client.program(), format!("not run: {why}"));
+        let program = subject.client.program();
+        let note = format!("not run: {why}");
         site.add_row(program, "decline of a duplicate", None, note);
     }
 

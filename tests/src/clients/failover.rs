@@ -112,8 +112,11 @@ fn obtain(site: &mut ClientSite<'_>) -> Result<Vec<Outcome>> {
     for (program, place) in CLIENTS {
         site.add_at(site.lab.add_client(place)?, program, ClientMode::Both)?;
     }
-    let (config, started) = (site.config(), uptime()?);
+
+    let config = site.config();
+    let started = uptime()?;
     lifecycle::obtain(site, |_| "obtain, direct and relayed")?;
+
     let mut bound = Vec::new();
     for (subject, (_, place)) in site.subjects.iter_mut().zip(CLIENTS) {
         let outcome = subject.scripted()?.wait_for(0, &Reason::Bound, TIMEOUT)?;
@@ -141,6 +144,7 @@ fn obtain(site: &mut ClientSite<'_>) -> Result<Vec<Outcome>> {
         );
         bound.push(outcome);
     }
+
     Ok(bound)
 }
 

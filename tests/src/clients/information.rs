@@ -18,11 +18,13 @@ pub fn information(site: &mut ClientSite<'_>) -> Result<()> {
     for program in Program::ALL {
         site.add(program, ClientMode::Information)?;
     }
+
     let since = site.now()?;
     for subject in &mut site.subjects {
         subject.client.start()?;
     }
     site.kill_active_on(kind::INFORMATION_REQUEST, since, Duration::ZERO)?;
+
     for index in 0..site.subjects.len() {
         let subject = &site.subjects[index];
         let exchange = wait_until(&format!("information for {subject:?}"), TIMEOUT, || {
@@ -35,10 +37,8 @@ pub fn information(site: &mut ClientSite<'_>) -> Result<()> {
             "{subject:?} received {:?}",
             exchange.reply
         );
-        let (program, responder) = (
-            subject.client.program(),
-            site.responder_note(&[exchange.from].into()),
-        );
+        let program = subject.client.program();
+        let responder = site.responder_note(&[exchange.from].into());
         let took = exchange.at.saturating_sub(exchange.since);
         site.add_row(
             program,
@@ -47,5 +47,6 @@ pub fn information(site: &mut ClientSite<'_>) -> Result<()> {
             format!("DNS servers, no lease{responder}"),
         );
     }
+
     site.recover()
 }

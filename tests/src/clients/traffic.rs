@@ -6,10 +6,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv6Addr;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use anyhow::{Context as _, Result, ensure};
+use parking_lot::Mutex;
 
 use crate::dhcp::{CLIENT_PORT, Parsed, SERVER_PORT, code, kind};
 use crate::netns::{Capture, Datagram, Lab, Prefix};
@@ -78,10 +79,7 @@ impl Traffic {
         let records = Arc::new(Mutex::new(BTreeMap::new()));
         let seen = Arc::clone(&records);
         let capture = lab.capture("near", move |datagram| {
-            record_datagram(
-                &mut seen.lock().unwrap_or_else(PoisonError::into_inner),
-                datagram,
-            );
+            record_datagram(&mut seen.lock(), datagram);
         })?;
         Ok(Self { records, capture })
     }
@@ -199,7 +197,7 @@ impl Traffic {
     }
 
     fn with_record<T: Default>(&self, client: Ipv6Addr, f: impl FnOnce(&Record) -> T) -> T {
-        let records = self.records.lock().unwrap_or_else(PoisonError::into_inner);
+        let records = self.records.lock();
         records.get(&client).map(f).unwrap_or_default()
     }
 }
@@ -219,6 +217,7 @@ fn record_datagram(records: &mut BTreeMap<Ipv6Addr, Record>, datagram: &Datagram
     let Ok(message) = Parsed::new(datagram.payload) else {
         return;
     };
+
     if message.kind == kind::REPLY {
         if datagram.source.1 != SERVER_PORT {
             return;
@@ -235,6 +234,7 @@ fn record_datagram(records: &mut BTreeMap<Ipv6Addr, Record>, datagram: &Datagram
         else {
             return;
         };
+
         let msg_type = msg_type.1;
         let before = record.exchanges.iter().rev();
         let before = before
@@ -251,7 +251,9 @@ fn record_datagram(records: &mut BTreeMap<Ipv6Addr, Record>, datagram: &Datagram
                 *kind == msg_type && *id == message.transaction_id && before.is_none_or(|b| *at > b)
             })
             .map_or(datagram.at, |(at, ..)| *at);
-        let (at, from) = (datagram.at, datagram.source.0);
+
+        let at = datagram.at;
+        let from = datagram.source.0;
         record.exchanges.push(Exchange {
             msg_type,
             since,
@@ -260,7 +262,9 @@ fn record_datagram(records: &mut BTreeMap<Ipv6Addr, Record>, datagram: &Datagram
             reply: message,
         });
     } else if message.kind == kind::RECONFIGURE {
-        let (at, from, payload) = (datagram.at, datagram.source.0, datagram.payload.to_vec());
+        let at = datagram.at;
+        let from = datagram.source.0;
+        let payload = datagram.payload.to_vec();
         let client = message.peer().unwrap_or(datagram.destination.0);
         records
             .entry(client)
@@ -287,8 +291,8 @@ mod tests {
     use super::*;
 
     fn capture(records: &mut BTreeMap<Ipv6Addr, Record>, at: u64, kind: u8, id: u8) {
-        let (client, server): (Ipv6Addr, Ipv6Addr) =
-            ("fe80::c".parse().unwrap(), "fe80::a".parse().unwrap());
+        let client: Ipv6Addr = "fe80::c".parse().unwrap();
+        let server: Ipv6Addr = "fe80::a".parse().unwrap();
         let (source, destination) = if kind == kind::REPLY {
             ((server, SERVER_PORT), (client, CLIENT_PORT))
         } else {
@@ -336,10 +340,11 @@ mod tests {
 
     #[test]
     fn reconfigure_is_recorded_for_its_recipient() {
-        let (client, server): (Ipv6Addr, Ipv6Addr) =
-            ("fe80::c".parse().unwrap(), "fe80::a".parse().unwrap());
+        let client: Ipv6Addr = "fe80::c".parse().unwrap();
+        let server: Ipv6Addr = "fe80::a".parse().unwrap();
         let payload = [kind::RECONFIGURE, 0, 0, 0];
-        let (source, destination) = ((server, SERVER_PORT), (client, CLIENT_PORT));
+        let source = (server, SERVER_PORT);
+        let destination = (client, CLIENT_PORT);
         let mut records = BTreeMap::new();
         record_datagram(
             &mut records,

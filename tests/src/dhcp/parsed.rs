@@ -74,7 +74,8 @@ pub struct ReconfigureAuthentication {
 impl Parsed {
     /// Parses a datagram, which must be well-formed.
     pub fn new(datagram: &[u8]) -> Result<Self> {
-        let (mut bytes, mut levels) = (datagram.to_vec(), Vec::new());
+        let mut bytes = datagram.to_vec();
+        let mut levels = Vec::new();
         while let [
             kind @ (kind::RELAY_FORWARD | kind::RELAY_REPLY),
             hop_count,
@@ -82,7 +83,8 @@ impl Parsed {
         ] = bytes[..]
         {
             let mut rest = &bytes[2..];
-            let (link, peer) = (take_address(&mut rest)?, take_address(&mut rest)?);
+            let link = take_address(&mut rest)?;
+            let peer = take_address(&mut rest)?;
             let mut options = read_options(rest)?;
             let at = options
                 .iter()
@@ -98,10 +100,13 @@ impl Parsed {
                 options,
             });
         }
+
         let mut rest = &bytes[..];
         let [kind, x0, x1, x2] = take(&mut rest)?;
         let transaction_id = u32::from_be_bytes([0, x0, x1, x2]);
-        let (mut status, mut ias, mut options) = (None, Vec::new(), Vec::new());
+        let mut status = None;
+        let mut ias = Vec::new();
+        let mut options = Vec::new();
         for option in read_options(rest)? {
             match option.code {
                 code::IA_NA | code::IA_PD => {
@@ -118,6 +123,7 @@ impl Parsed {
             }
             options.push(option);
         }
+
         Ok(Self {
             levels,
             kind,
@@ -227,11 +233,9 @@ pub fn read_options(mut bytes: &[u8]) -> Result<Vec<Opt>> {
 
 fn read_ia(option: &Opt) -> Result<Ia> {
     let mut rest = &option.data[..];
-    let (iaid, t1, t2) = (
-        take_u32(&mut rest)?,
-        take_u32(&mut rest)?,
-        take_u32(&mut rest)?,
-    );
+    let iaid = take_u32(&mut rest)?;
+    let t1 = take_u32(&mut rest)?;
+    let t2 = take_u32(&mut rest)?;
     let mut ia = Ia {
         code: option.code,
         iaid,
@@ -254,12 +258,16 @@ fn read_ia(option: &Opt) -> Result<Ia> {
 /// Parses an IA Address or IA Prefix option.
 pub fn read_lease(option: &Opt) -> Result<Lease> {
     let mut rest = &option.data[..];
-    let (prefix, preferred_secs, valid_secs);
+    let prefix;
+    let preferred_secs;
+    let valid_secs;
     if option.code == code::IA_ADDR {
         prefix = Prefix::host(take_address(&mut rest)?);
-        (preferred_secs, valid_secs) = (take_u32(&mut rest)?, take_u32(&mut rest)?);
+        preferred_secs = take_u32(&mut rest)?;
+        valid_secs = take_u32(&mut rest)?;
     } else {
-        (preferred_secs, valid_secs) = (take_u32(&mut rest)?, take_u32(&mut rest)?);
+        preferred_secs = take_u32(&mut rest)?;
+        valid_secs = take_u32(&mut rest)?;
         let [length] = take(&mut rest)?;
         ensure!(length <= 128, "a prefix length of {length}");
         prefix = Prefix {

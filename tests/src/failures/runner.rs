@@ -143,7 +143,8 @@ fn check_leases(
             .max()
             .unwrap_or_default()
     };
-    let (renew, new) = (longest(WaitKind::Renewal), longest(WaitKind::New));
+    let renew = longest(WaitKind::Renewal);
+    let new = longest(WaitKind::New);
     let (duplicates, withdrawn, examples) = site.with_checker(|checker| {
         (
             checker.duplicates(),
@@ -199,10 +200,8 @@ fn check_service(failure: &Failure, outcomes: &[Outcome], line: &Line) -> Result
             "clients without an answer: {report}"
         );
     }
-    let (renew, new) = (
-        Duration::from_millis(line.renew_ms),
-        Duration::from_millis(line.new_ms),
-    );
+    let renew = Duration::from_millis(line.renew_ms);
+    let new = Duration::from_millis(line.new_ms);
     ensure!(
         renew <= failure.renew_max,
         "a client waited {renew:?} for an extension: {line}"

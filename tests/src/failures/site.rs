@@ -4,7 +4,7 @@
 //! namespace. All are on the frontends' link, so both frontends receive every message.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context as _, Result};
@@ -12,6 +12,7 @@ use leasehold_load::client::Behaviour;
 use leasehold_load::message::ClientDuid;
 use leasehold_load::{Outcome, Plan, Run, Target};
 use leasehold_proto::types::Prefix;
+use parking_lot::Mutex;
 
 use super::checker::TrafficChecker;
 use crate::cluster::Timeouts;
@@ -86,9 +87,7 @@ impl<'lab> Site<'lab> {
         let checker = Arc::new(Mutex::new(TrafficChecker::default()));
         let seen = Arc::clone(&checker);
         let capture = lab.capture("near", move |datagram| {
-            seen.lock()
-                .unwrap_or_else(PoisonError::into_inner)
-                .observe(datagram);
+            seen.lock().observe(datagram);
         })?;
         let cluster = Deployment::start_with(lab, setup)?;
         let load_nodes = [
@@ -177,7 +176,7 @@ impl<'lab> Site<'lab> {
 
     /// Reads what has been captured so far.
     pub fn with_checker<T>(&self, f: impl FnOnce(&TrafficChecker) -> T) -> T {
-        f(&self.checker.lock().unwrap_or_else(PoisonError::into_inner))
+        f(&self.checker.lock())
     }
 
     /// Sleeps while the load continues.

@@ -139,8 +139,10 @@ impl Deployment<'_> {
         let index = status["applied_index"]
             .as_u64()
             .with_context(|| format!("no index in {status}"))?;
-        let (host, duid) = (format!("marker-{index}"), format!("00030001{index:012x}"));
+        let host = format!("marker-{index}");
+        let duid = format!("00030001{index:012x}");
         self.admin(&["hosts", "add", &host, "--duid", &duid])?;
+
         for side in SIDES {
             let node = Node::Frontend(side);
             if !self.running.contains_key(&node) {
@@ -166,6 +168,7 @@ impl Deployment<'_> {
                 },
             )?;
         }
+
         Ok(index)
     }
 

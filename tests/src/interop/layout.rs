@@ -127,7 +127,9 @@ pub(super) fn write_files(lab: &Lab, dir: &Path, setup: &Setup) -> Result<()> {
             has_crl: false,
         },
     };
-    let (certificates, validity) = (dir.join("certs"), Validity::days(30)?);
+
+    let certificates = dir.join("certs");
+    let validity = Validity::days(30)?;
     let ca = CertificateAuthority::create(&certificates, files.cluster)?;
     for (name, address) in &files.stores {
         ca.issue(Role::Store, name, validity, &certificates)?;
@@ -146,6 +148,7 @@ pub(super) fn write_files(lab: &Lab, dir: &Path, setup: &Setup) -> Result<()> {
             &only_this_node.profile("admin"),
         )?;
     }
+
     for side in SIDES {
         let name = name_of(Node::Frontend(side))?;
         ca.issue(Role::Frontend, &name, validity, &certificates)?;
@@ -156,6 +159,7 @@ pub(super) fn write_files(lab: &Lab, dir: &Path, setup: &Setup) -> Result<()> {
             &(files.frontend(&name, None, "") + interface + &setup.extra.frontend),
         )?;
     }
+
     ca.issue(Role::Admin, "admin", validity, &certificates)?;
     write_toml(dir, "admin", &files.profile("admin"))?;
     write_toml(
@@ -173,6 +177,7 @@ fn network(setup: &Setup) -> String {
         reconfigure,
         ..
     } = setup;
+
     let mut network = NETWORK.to_owned();
     for (name, prefix) in LINKS {
         let _ = write!(
@@ -180,8 +185,10 @@ fn network(setup: &Setup) -> String {
             "\n[[link]]\nname = \"{name}\"\nprefixes = [\"{prefix}\"]\nreconfigure = {reconfigure}\n"
         );
     }
+
     for (name, link, what) in POOLS {
-        let (preferred, valid) = (lifetime(*preferred_secs), lifetime(*valid_secs));
+        let preferred = lifetime(*preferred_secs);
+        let valid = lifetime(*valid_secs);
         let lifetimes =
             format!("preferred_lifetime = \"{preferred}\"\nvalid_lifetime = \"{valid}\"");
         let autonomy = autonomy
@@ -192,6 +199,7 @@ fn network(setup: &Setup) -> String {
             "\n[[pool]]\nname = \"{name}\"\nlink = \"{link}\"\n{what}\n{lifetimes}\n{autonomy}"
         );
     }
+
     network + &setup.extra.network
 }
 

@@ -38,9 +38,9 @@ pub struct Clients(BTreeMap<usize, ClientState>);
 /// # Errors
 /// When it cannot be started, or prints no counts.
 pub fn perfdhcp(lab: &Lab, count: usize, per_second: u32) -> Result<()> {
-    let (first, server) = (RELAY, lab.near_address(Side::A));
+    let server = lab.near_address(Side::A);
     let argv = format!(
-        "-6 -A 1 -l {first} -e address-and-prefix -b duid={FIRST:028x} -R {count} -n {count} -r {per_second} -W 1000000 {server}"
+        "-6 -A 1 -l {RELAY} -e address-and-prefix -b duid={FIRST:028x} -R {count} -n {count} -r {per_second} -W 1000000 {server}"
     );
     let argv: Vec<OsString> = debian::program("perfdhcp")?
         .argv()
@@ -90,7 +90,9 @@ fn exchange_all(
     clients: &BTreeMap<usize, ClientState>,
 ) -> Result<BTreeMap<usize, ClientState>> {
     let relay = Relay::in_lab(lab, RELAY, &[Side::A])?;
-    let (mut answers, mut timeouts) = (BTreeMap::new(), 0);
+    let mut answers = BTreeMap::new();
+    let mut timeouts = 0;
+
     for _ in 0..4 {
         let left: Vec<_> = clients
             .iter()
@@ -135,6 +137,7 @@ fn exchange_all(
             );
         }
     }
+
     Ok(answers)
 }
 
@@ -185,20 +188,19 @@ impl Clients {
     ///
     /// On any mismatch.
     pub fn check_unchanged(&self, lab: &Lab, kind: u8, server: &str) -> Result<()> {
-        let (started, answers) = (Instant::now(), exchange_all(lab, kind, &self.0)?);
+        let started = Instant::now();
+        let answers = exchange_all(lab, kind, &self.0)?;
         let mismatches: Vec<_> = self
             .0
             .iter()
             .filter(|(number, state)| answers.get(number) != Some(state))
             .collect();
-        let (all, verb) = (
-            self.0.len(),
-            if kind == kind::RENEW {
-                "renew"
-            } else {
-                "rebind"
-            },
-        );
+        let all = self.0.len();
+        let verb = if kind == kind::RENEW {
+            "renew"
+        } else {
+            "rebind"
+        };
         println!(
             "{} of {all} clients {verb} at {server} with the same leases and DUID, in {:.1?}",
             all - mismatches.len(),

@@ -41,16 +41,12 @@ pub fn leasehold<W: AsRef<OsStr> + std::fmt::Debug>(lab: &Lab, args: &[W]) -> Re
         .arg(binary())
         .args(args)
         .current_dir(lab.dir());
-    let (started, output) = (
-        Instant::now(),
-        command
-            .env("MYSQL_UNIX_PORT", database::mysql_socket(lab))
-            .output()?,
-    );
-    let (stdout, stderr) = (
-        String::from_utf8_lossy(&output.stdout),
-        String::from_utf8_lossy(&output.stderr),
-    );
+    let started = Instant::now();
+    let output = command
+        .env("MYSQL_UNIX_PORT", database::mysql_socket(lab))
+        .output()?;
+    let stdout = String::from_utf8_lossy(&output.stdout);
+    let stderr = String::from_utf8_lossy(&output.stderr);
     ensure!(
         output.status.success(),
         "leasehold {args:?} failed ({}): {stdout}{stderr}",

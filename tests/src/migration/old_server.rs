@@ -108,7 +108,8 @@ impl<'lab> OldServer<'lab> {
     /// # Errors
     /// As [`OldServer::kea`].
     pub fn dhcpd(lab: &'lab Lab) -> Result<Self> {
-        let (file, lease_file) = ("dhcpd6.conf", "dhcpd6.leases");
+        let file = "dhcpd6.conf";
+        let lease_file = "dhcpd6.leases";
         fs::write(lab.dir().join(file), DHCPD)?;
         fs::write(lab.dir().join(lease_file), "")?;
         let mut argv = debian::program("dhcpd")?.argv();

@@ -77,10 +77,8 @@ impl DhcpClient for Dibbler<'_> {
                 .filter_map(|line| Some(line.split_once(label)?.1.trim().to_owned()))
                 .collect()
         };
-        let (received, expected) = (
-            digests("Auth:received digest:"),
-            digests("Auth:  proper digest:"),
-        );
+        let received = digests("Auth:received digest:");
+        let expected = digests("Auth:  proper digest:");
         let accepted = received
             .iter()
             .zip(&expected)

@@ -329,7 +329,8 @@ impl Lab {
     pub fn wire_to_relay(&self) -> Result<()> {
         self.ip(Node::Relay, &["link", "del", "up0"])?;
         for (side, device) in [(Side::A, "to-a"), (Side::B, "to-b")] {
-            let (node, server) = (Node::Frontend(side), self.near_address(side).to_string());
+            let node = Node::Frontend(side);
+            let server = self.near_address(side).to_string();
             self.ip(node, &["link", "del", "eth0"])?;
             let far_end = ["peer", "name", "eth0", "netns", &self.namespace(node)];
             self.ip(

@@ -59,7 +59,8 @@ impl<'lab> Networkd<'lab> {
             "solicit"
         };
         let yes_no = |yes: bool| if yes { "yes" } else { "no" };
-        let (address, prefix) = (yes_no(mode.has_address()), yes_no(mode.has_prefix()));
+        let address = yes_no(mode.has_address());
+        let prefix = yes_no(mode.has_prefix());
         let config = format!(
             "[Match]\nName=eth0\n[Network]\nDHCP=ipv6\nIPv6AcceptRA=no\nLinkLocalAddressing=ipv6\n\
              [DHCPv6]\nWithoutRA={first_message}\nUseAddress={address}\nUseDelegatedPrefix={prefix}\n"

@@ -19,9 +19,10 @@ use crate::site::{
     start_restoring, until,
 };
 
+// Covers FO-907.
 #[test]
 #[ignore = "suite: system"]
-fn fo_907_restored_backup_has_all_committed_leases_and_clients_keep_renewing() {
+fn restored_backup_has_all_committed_leases_and_clients_keep_renewing() {
     let (mut cluster, dir) = start_serving();
     let renewers = Run::start(renewal_plan(&cluster, 100, Duration::from_secs(300))).unwrap();
     until(&mut cluster, "the leases of the renewing clients", |_| {

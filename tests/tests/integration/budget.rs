@@ -71,9 +71,10 @@ fn unreported(views: &[BudgetView]) -> u64 {
     views.iter().map(|budget| budget.untold_leases).sum()
 }
 
+// Covers FO-904, FO-911.
 #[test]
 #[ignore = "suite: system"]
-fn fo_904_fo_911_budget_shrinks_per_client_during_store_outage_and_recovers() {
+fn budget_shrinks_per_client_during_store_outage_and_recovers() {
     let (mut cluster, _dir) = start_serving();
     wait_for_budgets(&mut cluster, "budgets with the store reachable", |all| {
         let is_complete = |budget: &BudgetView| {
@@ -176,11 +177,13 @@ fn fo_904_fo_911_budget_shrinks_per_client_during_store_outage_and_recovers() {
     assert!(!socket.exists(), "a clean stop removes the socket");
 }
 
+// Covers FO-605.
 #[test]
 #[ignore = "suite: system"]
-fn fo_605_small_pool_serves_new_clients_from_the_reserve_without_quorum() {
+fn small_pool_serves_new_clients_from_the_reserve_without_quorum() {
     let (mut cluster, _dir) = lay_out(3, &FRONTENDS);
     cluster.start_all().unwrap();
+
     for (prefix, size, clients) in [
         ("2001:db8:1::100/120", 256, 40),
         ("2001:db8:1::1000/116", 4096, 1000),
@@ -202,6 +205,7 @@ fn fo_605_small_pool_serves_new_clients_from_the_reserve_without_quorum() {
                 })
             },
         );
+
         for name in &STORES[..2] {
             cluster.kill(name).unwrap();
         }
@@ -213,13 +217,16 @@ fn fo_605_small_pool_serves_new_clients_from_the_reserve_without_quorum() {
             .unwrap()
             .join()
             .unwrap();
-        let (assigned, left) = (outcome.held.len(), addresses_left(&reserve));
+
+        let assigned = outcome.held.len();
+        let left = addresses_left(&reserve);
         println!("pool of {size}: {left} in reserve, {assigned} of {clients} new clients served");
         assert!(
             outcome.report.passed && assigned == clients as usize,
             "{}",
             outcome.report
         );
+
         cluster.start_all().unwrap();
         cluster.wait_serving(&FRONTENDS).unwrap();
     }

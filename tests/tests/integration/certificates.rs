@@ -23,9 +23,10 @@ fn findings(cluster: &leasehold_load::local::LocalCluster) -> String {
     String::from_utf8_lossy(&admin(cluster, &["status", "--check"]).stdout).into()
 }
 
+// Covers FO-303.
 #[test]
 #[ignore = "suite: system"]
-fn fo_303_expiry_warning_renewal_and_ca_rotation_need_no_restart() {
+fn expiry_warning_renewal_and_ca_rotation_need_no_restart() {
     let (mut cluster, dir) = start_serving();
     let renewers = Run::start(renewal_plan(&cluster, 50, Duration::from_secs(300))).unwrap();
     let certs = cluster.layout().certificates();

@@ -45,13 +45,12 @@ pub(crate) struct Clients {
 impl Clients {
     pub(crate) fn new(servers: Vec<SocketAddrV6>) -> Self {
         let relay = Relay::on_loopback(&servers).unwrap();
-        let (all, oracle, duplicates) = Default::default();
         Self {
             relay,
             started: Instant::now(),
-            all,
-            oracle,
-            duplicates,
+            all: Vec::new(),
+            oracle: Oracle::default(),
+            duplicates: Vec::new(),
         }
     }
 
@@ -133,7 +132,8 @@ impl Clients {
     }
 
     fn send(&mut self) {
-        let (now, mut inner) = (self.now(), Vec::new());
+        let now = self.now();
+        let mut inner = Vec::new();
         for (number, (client, link)) in (0..).zip(&mut self.all) {
             if client
                 .poll(
@@ -147,6 +147,7 @@ impl Clients {
             {
                 continue;
             }
+
             if client.phase() == Phase::Releasing {
                 for (_, lease) in client.leases() {
                     self.oracle.record_release(number, lease.prefix);
@@ -168,10 +169,8 @@ impl Clients {
             return false;
         };
         let message = ServerMessage::decode(&response.bytes).unwrap();
-        let (now, number) = (
-            self.now(),
-            ClientDuid::client_of(RUN, message.client_id.unwrap()).unwrap(),
-        );
+        let now = self.now();
+        let number = ClientDuid::client_of(RUN, message.client_id.unwrap()).unwrap();
         let (client, link) = &mut self.all[number as usize];
         let mut leases = Vec::new();
         client.handle(now, &behaviour(*link), &message, &mut leases);

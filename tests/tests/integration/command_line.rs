@@ -303,10 +303,8 @@ fn bash_completes_cluster_objects_and_files() {
 
     // Completion gives up on a hung store sooner than a normal command.
     cluster.signal("store-1", Signal::SIGSTOP).unwrap();
-    let (line, started) = (
-        "leasehold admin -c admin.toml ranges --pool ",
-        std::time::Instant::now(),
-    );
+    let line = "leasehold admin -c admin.toml ranges --pool ";
+    let started = std::time::Instant::now();
     assert_eq!(
         expect_exit(
             0,

@@ -27,10 +27,8 @@ fn detect_and_override(is_rollback: bool) {
     cluster.leader().unwrap();
     apply(&cluster);
     cluster.wait_serving(&["fe-a", "fe-b"]).unwrap();
-    let (data, copy) = (
-        cluster.layout().data_dir("store-1"),
-        dir.path().join("copy"),
-    );
+    let data = cluster.layout().data_dir("store-1");
+    let copy = dir.path().join("copy");
     if is_rollback {
         cluster.kill("store-1").unwrap();
         assert!(
@@ -102,14 +100,16 @@ fn detect_and_override(is_rollback: bool) {
     assert!(cluster.status().unwrap().data_loss.is_empty());
 }
 
+// Covers R11.
 #[test]
 #[ignore = "suite: system"]
-fn r11_empty_store_reports_data_loss_until_overridden() {
+fn empty_store_reports_data_loss_until_overridden() {
     detect_and_override(false);
 }
 
+// Covers R11.
 #[test]
 #[ignore = "suite: system"]
-fn r11_rolled_back_store_reports_data_loss_until_overridden() {
+fn rolled_back_store_reports_data_loss_until_overridden() {
     detect_and_override(true);
 }

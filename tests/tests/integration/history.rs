@@ -42,9 +42,10 @@ fn changes_of(cluster: &LocalCluster, node: usize) -> String {
     .unwrap()
 }
 
+// Covers SEC-08.
 #[test]
 #[ignore = "suite: system"]
-fn sec_08_every_node_has_every_change_after_crashes_and_after_one_was_replaced() {
+fn every_node_has_every_change_after_crashes_and_after_one_was_replaced() {
     // On a starved machine two partners may both assign a lease to one client, which would change the count below.
     let (mut cluster, dir) = lay_out(3, &["fe-a"]);
     for name in STORES {
@@ -61,13 +62,12 @@ fn sec_08_every_node_has_every_change_after_crashes_and_after_one_was_replaced()
     cluster.wait_serving(&["fe-a"]).unwrap();
     let first = obtain_leases(&mut cluster, 2500, 1);
     let held = &first.held[0];
-    let (address, duid) = (
-        held.prefix.to_string(),
-        held.duid
-            .iter()
-            .map(|o| format!("{o:02x}"))
-            .collect::<String>(),
-    );
+    let address = held.prefix.to_string();
+    let duid = held
+        .duid
+        .iter()
+        .map(|o| format!("{o:02x}"))
+        .collect::<String>();
     admin_json(&cluster, &["lease", "free", &address, "--i-made-sure"]);
     for name in STORES {
         cluster.kill(name).unwrap();
@@ -153,9 +153,10 @@ fn sec_08_every_node_has_every_change_after_crashes_and_after_one_was_replaced()
     );
 }
 
+// Covers SEC-08.
 #[test]
 #[ignore = "suite: system"]
-fn sec_08_history_query_warns_about_gaps() {
+fn history_query_warns_about_gaps() {
     let (mut cluster, _dir) = lay_out(3, &["fe-a", "fe-b"]);
     for name in STORES {
         append_config(&cluster, name, "[history]\nkeep = \"1d\"");

@@ -38,7 +38,8 @@ fn leases_of(lab: &Lab, node: Node, run: u32, clients: u32) -> Result<Vec<Prefix
         let target = Target::Direct {
             interface_index: nix::net::if_::if_nametoindex("eth0")?,
         };
-        let (duration, seed) = (Duration::from_millis(300), run.into());
+        let duration = Duration::from_millis(300);
+        let seed = run.into();
         Ok(Run::start(Plan {
             target,
             duration,
@@ -50,80 +51,82 @@ fn leases_of(lab: &Lab, node: Node, run: u32, clients: u32) -> Result<Vec<Prefix
     Ok(outcome.held.iter().map(|lease| lease.prefix).collect())
 }
 
+// Covers R10.
 #[test]
 #[ignore = "suite: failures"]
-fn r10_reserved_address_stays_exclusive_through_failures() -> Result<()> {
-    in_lab(
-        "r10_reserved_address_stays_exclusive_through_failures",
-        |lab| {
-            let mut cluster = Deployment::start_with(
-                lab,
-                Setup {
-                    network: network("1h"),
-                    ..Setup::default()
-                },
-            )?;
-            let (node, address) = (lab.add_client(Place::Direct)?, "2001:db8:1::102");
-            cluster.admin(&[
-                "hosts",
-                "add",
-                "printer",
-                "--duid",
-                &duid(PRINTER, 0)?,
-                "--address",
-                address,
-            ])?;
-            let fixed: Prefix = address.parse().map_err(anyhow::Error::msg)?;
-            wait_until("the reservation", TIMEOUT, || {
-                Ok((leases_of(lab, node, PRINTER, 1)? == [fixed]).then_some(()))
-            })?;
-            let check = |when: &str| -> Result<()> {
-                let (others, printer) = (
-                    leases_of(lab, node, 8, 20)?,
-                    leases_of(lab, node, PRINTER, 1)?,
-                );
-                println!(
-                    "{when}: the printer has {printer:?}, {} other clients have other addresses",
-                    others.len()
-                );
-                ensure!(
-                    printer == [fixed] && !others.is_empty() && !others.contains(&fixed),
-                    "{when}: {printer:?}, {others:?}"
-                );
-                Ok(())
-            };
-            check("all is well")?;
-            for frontend in [A, B] {
-                cluster.kill_node(frontend)?;
-                check(&format!("{frontend} killed"))?;
-                cluster.run(frontend)?;
-                let is_normal = || {
-                    Ok(
-                        (cluster.admin(&["status"])?["relationships"][0]["state"] == "NORMAL")
-                            .then_some(()),
-                    )
-                };
-                wait_until("both frontends to serve", TIMEOUT, is_normal)?;
-            }
-            ensure!(
-                cluster.active_leases()?.contains_key(address),
-                "the store lists no fixed lease"
+fn reserved_address_stays_exclusive_through_failures() -> Result<()> {
+    in_lab("reserved_address_stays_exclusive_through_failures", |lab| {
+        let mut cluster = Deployment::start_with(
+            lab,
+            Setup {
+                network: network("1h"),
+                ..Setup::default()
+            },
+        )?;
+        let node = lab.add_client(Place::Direct)?;
+        let address = "2001:db8:1::102";
+        cluster.admin(&[
+            "hosts",
+            "add",
+            "printer",
+            "--duid",
+            &duid(PRINTER, 0)?,
+            "--address",
+            address,
+        ])?;
+
+        let fixed: Prefix = address.parse().map_err(anyhow::Error::msg)?;
+        wait_until("the reservation", TIMEOUT, || {
+            Ok((leases_of(lab, node, PRINTER, 1)? == [fixed]).then_some(()))
+        })?;
+
+        let check = |when: &str| -> Result<()> {
+            let others = leases_of(lab, node, 8, 20)?;
+            let printer = leases_of(lab, node, PRINTER, 1)?;
+            println!(
+                "{when}: the printer has {printer:?}, {} other clients have other addresses",
+                others.len()
             );
-            lab.cut(A, "eth1")?;
-            check("a cut between the frontends")?;
-            (1..=3).try_for_each(|number| cluster.kill_node(Node::Store(number)))?;
-            check("store down")?;
-            cluster.kill_node(A)?;
-            check("store down, and the primary killed")
-        },
-    )
+            ensure!(
+                printer == [fixed] && !others.is_empty() && !others.contains(&fixed),
+                "{when}: {printer:?}, {others:?}"
+            );
+            Ok(())
+        };
+
+        check("all is well")?;
+        for frontend in [A, B] {
+            cluster.kill_node(frontend)?;
+            check(&format!("{frontend} killed"))?;
+            cluster.run(frontend)?;
+            let is_normal = || {
+                Ok(
+                    (cluster.admin(&["status"])?["relationships"][0]["state"] == "NORMAL")
+                        .then_some(()),
+                )
+            };
+            wait_until("both frontends to serve", TIMEOUT, is_normal)?;
+        }
+        ensure!(
+            cluster.active_leases()?.contains_key(address),
+            "the store lists no fixed lease"
+        );
+
+        lab.cut(A, "eth1")?;
+        check("a cut between the frontends")?;
+        (1..=3).try_for_each(|number| cluster.kill_node(Node::Store(number)))?;
+        check("store down")?;
+        cluster.kill_node(A)?;
+        check("store down, and the primary killed")
+    })
 }
 
+// Covers R10.
 #[test]
 #[ignore = "suite: failures"]
-fn r10_reservation_waits_for_disconnected_frontend_to_fully_expire() -> Result<()> {
+fn reservation_waits_for_disconnected_frontend_to_fully_expire() -> Result<()> {
     in_lab(
-        "r10_reservation_waits_for_disconnected_frontend_to_fully_expire",
+        "reservation_waits_for_disconnected_frontend_to_fully_expire",
         |lab| {
             let cluster = Deployment::start_with(
                 lab,
@@ -181,14 +184,14 @@ fn many_hosts_are_imported_and_served_after_a_restart_of_everything() -> Result<
     let hosts: u32 = std::env::var("LEASEHOLD_HOSTS").map_or(Ok(10_000), |text| text.parse())?;
     let address = |n: u32| Prefix::address(LINK_ADDRESS.to_bits() + 0x1000 + u128::from(n));
     let (mut cluster, dir) = start_serving();
-    let (file, mut text) = (
-        dir.path().join("hosts.csv"),
-        "name,duid,addresses\n".to_owned(),
-    );
+
+    let file = dir.path().join("hosts.csv");
+    let mut text = "name,duid,addresses\n".to_owned();
     for n in 0..hosts {
         writeln!(text, "host-{n},{},{}", duid(PRINTER, n)?, address(n))?;
     }
     std::fs::write(&file, text)?;
+
     for time in ["first", "second"] {
         let started = Instant::now();
         let output = admin(
@@ -202,6 +205,7 @@ fn many_hosts_are_imported_and_served_after_a_restart_of_everything() -> Result<
             json("import", &output).to_string()
         );
     }
+
     for (name, pid) in cluster.pids() {
         let status = std::fs::read_to_string(format!("/proc/{pid}/status"))?;
         println!(
@@ -213,11 +217,13 @@ fn many_hosts_are_imported_and_served_after_a_restart_of_everything() -> Result<
         );
         cluster.kill(&name)?;
     }
+
     let started = Instant::now();
     cluster.start_all()?;
     wait_until("both frontends to serve", 3 * TIMEOUT, || {
         Ok(cluster.wait_serving(&["fe-a", "fe-b"]).ok())
     })?;
+
     let run = |clients, duration, grace| -> Result<_> {
         let plan = Plan::relayed(servers(&cluster), LINK_ADDRESS, clients);
         Ok(Run::start(Plan {
@@ -238,6 +244,7 @@ fn many_hosts_are_imported_and_served_after_a_restart_of_everything() -> Result<
         started.elapsed()
     );
     ensure!(first.prefix == address(0), "{first:?}");
+
     let outcome = run(hosts.min(2000), Duration::from_secs(5), TIMEOUT)?;
     ensure!(outcome.report.passed, "{}", outcome.report);
     ensure!(!outcome.held.is_empty(), "no host was served");
@@ -247,6 +254,7 @@ fn many_hosts_are_imported_and_served_after_a_restart_of_everything() -> Result<
             "{lease:?}"
         );
     }
+
     Ok(())
 }
 

@@ -52,7 +52,8 @@ fn connect(cluster: &mut LocalCluster, seed: u64) -> Prefix {
         seed,
         ..Plan::relayed(Vec::new(), LINK_ADDRESS, 1)
     };
-    (plan.behaviour.addresses, plan.behaviour.prefixes) = (false, true);
+    plan.behaviour.addresses = false;
+    plan.behaviour.prefixes = true;
     let attempt = |_: &mut LocalCluster| {
         let outcome = Run::start(plan.clone()).unwrap().join().unwrap();
         Ok::<_, String>((!outcome.held.is_empty()).then_some(outcome))
@@ -190,7 +191,8 @@ fn a_description_stays_text_in_csv_and_on_the_terminal() {
         "Müller \u{1b}[2J",
     ];
     for (number, text) in texts.iter().enumerate() {
-        let (name, duid) = (format!("host-{number}"), format!("00:03:00:01:0{number}"));
+        let name = format!("host-{number}");
+        let duid = format!("00:03:00:01:0{number}");
         admin_json(
             &cluster,
             &[
@@ -203,6 +205,7 @@ fn a_description_stays_text_in_csv_and_on_the_terminal() {
             ],
         );
     }
+
     let printed = |args: &[&str]| {
         let mut command = Command::new(binary());
         command
@@ -216,13 +219,16 @@ fn a_description_stays_text_in_csv_and_on_the_terminal() {
         table.contains("Müller") && !table.contains('\u{1b}'),
         "{table}"
     );
-    let (csv, file) = (printed(&["hosts", "export"]), dir.path().join("hosts.csv"));
+
+    let csv = printed(&["hosts", "export"]);
+    let file = dir.path().join("hosts.csv");
     assert!(csv.contains(",'=1+1"), "{csv}");
     std::fs::write(&file, csv).unwrap();
     assert_eq!(
         admin_json(&cluster, &["hosts", "import", file.to_str().unwrap()])["unchanged"],
         texts.len()
     );
+
     let hosts = admin_json(&cluster, &["hosts"]);
     let stored: Vec<&Value> = hosts["hosts"]
         .as_array()

@@ -65,8 +65,9 @@ fn findings(cluster: &LocalCluster) -> String {
     )
 }
 
+// Covers SEC-02.
 #[test]
-fn sec_02_check_warns_of_a_link_at_its_limit_until_that_is_raised() {
+fn check_warns_of_a_link_at_its_limit_until_that_is_raised() {
     let (mut cluster, dir) = start_serving();
     obtain_leases(&mut cluster, 8, 1);
     let file = dir.path().join("limited.toml");
@@ -87,9 +88,10 @@ fn sec_02_check_warns_of_a_link_at_its_limit_until_that_is_raised() {
     });
 }
 
+// Covers FO-706.
 #[test]
 #[ignore = "suite: system"]
-fn fo_706_metrics_health_and_check_follow_a_failover_and_every_metric_is_documented() {
+fn metrics_health_and_check_follow_a_failover_and_every_metric_is_documented() {
     let (mut cluster, _dir) = lay_out(3, &["fe-a", "fe-b"]);
     let stores = STORES.map(|name| add_metrics(&cluster, name));
     let [a, b] = ["fe-a", "fe-b"].map(|name| add_metrics(&cluster, name));
@@ -189,8 +191,9 @@ fn fo_706_metrics_health_and_check_follow_a_failover_and_every_metric_is_documen
     );
 }
 
+// Covers FO-706.
 #[test]
-fn fo_706_a_full_pool_is_an_event_and_events_outlive_their_leader_and_a_restart() {
+fn a_full_pool_is_an_event_and_events_outlive_their_leader_and_a_restart() {
     let (mut cluster, dir) = lay_out(3, &["fe-a", "fe-b"]);
     cluster.start_all().unwrap();
     let file = dir.path().join("small.toml");

@@ -52,10 +52,8 @@ fn site_without_pools_serves_options_and_is_healthy() {
         });
         expect_healthy(&[], || doctor(&[], Some(&cluster.layout().profile_file())));
         until(&mut cluster, "a healthy status", |cluster| {
-            let (status, ready) = (
-                admin(cluster, &["status", "--check"]),
-                http_get(metrics, "/readyz"),
-            );
+            let status = admin(cluster, &["status", "--check"]);
+            let ready = http_get(metrics, "/readyz");
             (status.status.success() && ready.0 == 200)
                 .then_some(())
                 .ok_or(format!("{status:?} {ready:?}"))

@@ -15,8 +15,9 @@ use leasehold_tests::cluster::{
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
+// Covers FO-107.
 #[test]
-fn fo_107_kill_9_of_the_serving_frontend_and_its_return() {
+fn the_serving_frontend_returns_from_kill_9_without_losing_a_lease() {
     let (mut cluster, _dir) = start_serving();
     // Leases that the frontend had not reported yet reach the store when their clients renew (R7).
     under_load_with(
@@ -51,8 +52,9 @@ fn fo_107_kill_9_of_the_serving_frontend_and_its_return() {
     );
 }
 
+// Covers R4.
 #[test]
-fn r4_clean_stop_returns_all_ranges() {
+fn clean_stop_returns_all_ranges() {
     let (mut cluster, _dir) = start_serving();
     let run = Run::start(renewal_plan(&cluster, 100, Duration::from_secs(8))).unwrap();
     wait_for_elapsed(&run, 3000);
@@ -97,8 +99,9 @@ fn frontend_logs_missing_store_and_serves_once_it_is_up() {
     expect_clean("after the store came", &outcome);
 }
 
+// Covers R6, FO-914.
 #[test]
-fn r6_fo_914_a_second_frontend_with_the_same_id_supersedes_the_first_until_it_stops() {
+fn a_second_frontend_with_the_same_id_supersedes_the_first_until_it_stops() {
     let (mut cluster, dir) = start_serving();
     // The same configuration with another port.
     let text = std::fs::read_to_string(cluster.layout().config_file("fe-a")).unwrap();
@@ -215,8 +218,9 @@ fn a_second_store_node_with_a_name_in_use_is_refused_with_the_reason() {
     cluster.check_alive().unwrap();
 }
 
+// Covers SEC-08.
 #[test]
-fn sec_08_logs_contain_no_client_or_lease_at_any_level() {
+fn logs_contain_no_client_or_lease_at_any_level() {
     let (mut cluster, _dir) = lay_out(3, &["fe-a", "fe-b"]);
     let names = ["store-1", "store-2", "store-3", "fe-a", "fe-b"];
     for name in names {
@@ -225,6 +229,7 @@ fn sec_08_logs_contain_no_client_or_lease_at_any_level() {
         assert!(!text.contains("[log]"));
         std::fs::write(&file, format!("{text}\n[log]\nlevel = \"trace\"\n")).unwrap();
     }
+
     cluster.start_all().unwrap();
     configure(&mut cluster);
     let outcome = Run::start(new_client_plan(&cluster, 50, Duration::from_secs(2)))
@@ -233,6 +238,7 @@ fn sec_08_logs_contain_no_client_or_lease_at_any_level() {
         .unwrap();
     expect_clean("with all that can be logged", &outcome);
     expect_all_committed(&mut cluster, &[&outcome]);
+
     let logs = names.map(|name| std::fs::read_to_string(cluster.layout().log_file(name)).unwrap());
     assert!(
         logs.iter().any(|log| log.contains("DEBUG")),
@@ -245,9 +251,11 @@ fn sec_08_logs_contain_no_client_or_lease_at_any_level() {
             .collect::<Vec<_>>()
             .join(separator)
     };
+
     assert!(!outcome.held.is_empty());
     for held in &outcome.held {
-        let (address, duid) = (held.prefix.ip().to_string(), &held.duid);
+        let address = held.prefix.ip().to_string();
+        let duid = &held.duid;
         for identifier in [address, hex(duid, ""), hex(duid, ":"), format!("{duid:?}")] {
             assert!(
                 logs.iter().all(|log| !log.contains(&identifier)),
@@ -292,16 +300,18 @@ fn start_while_occupied(hold: impl FnOnce(&LocalCluster) -> Box<dyn Send>, expec
     assert!(log.contains("waiting up to 10 s"), "{log}");
 }
 
+// Covers FO-913.
 #[test]
-fn fo_913_a_node_waits_for_the_port_of_its_predecessor() {
+fn a_node_waits_for_the_port_of_its_predecessor() {
     start_while_occupied(
         |cluster| Box::new(std::net::TcpListener::bind(cluster.layout().stores()[0].1).unwrap()),
         "the port is in use",
     );
 }
 
+// Covers FO-913.
 #[test]
-fn fo_913_a_node_waits_for_the_data_dir_of_its_predecessor() {
+fn a_node_waits_for_the_data_dir_of_its_predecessor() {
     use leasehold_store_raft::rocks::{DataDir, DiskLimits, LogDb};
     start_while_occupied(
         |cluster| {

@@ -315,10 +315,12 @@ fn history_lines_of_releases_keep_their_fields_and_values() {
 #[test]
 fn hook_events_that_a_release_queued_are_delivered_with_its_payload() {
     for file in released_files("hook-events.json.gz") {
-        let (old, endpoint) = (parse_gzip(&file), Endpoint::start());
+        let old = parse_gzip(&file);
+        let endpoint = Endpoint::start();
         let (mut cluster, _dir) = open_with(file.parent().unwrap(), |cluster| {
             endpoint.hook(cluster, "billing", 200)
         });
+
         until(&mut cluster, "the delivery", |cluster| {
             let hooks = admin_json(cluster, &["hooks"]);
             let billing = hooks
@@ -328,6 +330,7 @@ fn hook_events_that_a_release_queued_are_delivered_with_its_payload() {
                 .find(|hook| hook["name"] == "billing");
             check_contains(billing.unwrap().to_string(), "\"pending\":0,")
         });
+
         let new = endpoint.accepted.lock().unwrap();
         assert!(!old.as_array().unwrap().is_empty());
         for event in old.as_array().unwrap() {
@@ -400,6 +403,7 @@ fn exports_and_backups_of_released_versions_are_restored() {
         let (mut cluster, _dir) = lay_out(1, &[]);
         start_restoring(&mut cluster, "store-1", &file);
         cluster.leader().unwrap();
+
         // A node leads shortly before the restore is committed.
         let incarnation = expected(&version, "status")["incarnation"]
             .as_u64()
@@ -415,10 +419,9 @@ fn exports_and_backups_of_released_versions_are_restored() {
             admin_json(&cluster, &["status"])["cluster_id"],
             id_in(&cluster, &file)
         );
-        let (old, new) = (
-            expected(&version, "leases"),
-            admin_json(&cluster, &["leases"]),
-        );
+
+        let old = expected(&version, "leases");
+        let new = admin_json(&cluster, &["leases"]);
         let held = |leases: &Value| -> Vec<Value> {
             let leases = leases
                 .as_array()
@@ -439,6 +442,7 @@ fn exports_and_backups_of_released_versions_are_restored() {
                 .map(|lease| keys.iter().map(|key| lease[*key].clone()).collect())
                 .collect()
         };
+
         assert!(!held(&old).is_empty());
         assert_preserved(
             "leases",

@@ -28,9 +28,10 @@ fn export(cluster: &LocalCluster, node: &str, to: &Path) {
     );
 }
 
+// Covers FO-907.
 #[test]
 #[ignore = "suite: failures"]
-fn fo_907_existing_and_new_clients_are_served_after_restore_and_handover() {
+fn existing_and_new_clients_are_served_after_restore_and_handover() {
     let (mut cluster, dir) = start_serving();
     let renewers = Run::start(renewal_plan(&cluster, 100, Duration::from_secs(300))).unwrap();
     let all_committed = |cluster: &mut LocalCluster| {

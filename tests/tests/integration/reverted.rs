@@ -5,9 +5,10 @@ use leasehold_tests::disasters::Disaster;
 
 use crate::site::{admin, check_contains, obtain_leases, until};
 
+// Covers R11.
 #[test]
 #[ignore = "suite: failures"]
-fn r11_frontends_block_the_election_until_the_up_to_date_node_returns() {
+fn frontends_block_the_election_until_the_up_to_date_node_returns() {
     let (mut cluster, _dir) = start_serving();
     Disaster::Reverted.prepare(&mut cluster).unwrap();
     let clients = obtain_leases(&mut cluster, 20, 1);

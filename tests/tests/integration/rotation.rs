@@ -65,11 +65,13 @@ fn contents(dir: &Path) -> Vec<(PathBuf, Vec<u8>)> {
     all
 }
 
+// Covers FO-303.
 #[test]
 #[ignore = "suite: failures"]
-fn fo_303_rotating_a_running_cluster_locks_no_node_out() {
+fn rotating_a_running_cluster_locks_no_node_out() {
     let (mut cluster, dir) = lay_out(3, &["fe-a", "fe-b"]);
-    let (site, certs) = (dir.path(), cluster.layout().certificates());
+    let site = dir.path();
+    let certs = cluster.layout().certificates();
     let leasehold = |line: &str| run(binary(), site, line);
     let copy = |to: &str, names: &[&str]| {
         fs::create_dir_all(site.join(to)).unwrap();
@@ -78,10 +80,8 @@ fn fo_303_rotating_a_running_cluster_locks_no_node_out() {
         }
     };
     // fe-b runs on another machine, which has only what is copied there.
-    let (trust, fe_b_files) = (
-        ["ca.pem", "crl.pem"],
-        ["frontend-fe-b.key", "frontend-fe-b.pem"],
-    );
+    let trust = ["ca.pem", "crl.pem"];
+    let fe_b_files = ["frontend-fe-b.key", "frontend-fe-b.pem"];
     copy("far", &[trust, fe_b_files].concat());
     let file = cluster.layout().config_file("fe-b");
     fs::write(
@@ -108,10 +108,8 @@ fn fo_303_rotating_a_running_cluster_locks_no_node_out() {
         ))
     };
     let permissions = change_ownership(certs.join("store-store-1.key"));
-    let (permissions_before, key_before) = (
-        permissions(),
-        fs::read(certs.join("store-store-1.key")).unwrap(),
-    );
+    let permissions_before = permissions();
+    let key_before = fs::read(certs.join("store-store-1.key")).unwrap();
     cluster.start_all().unwrap();
     configure(&mut cluster);
     let renewers = Run::start(renewal_plan(&cluster, 50, Duration::from_secs(600))).unwrap();
@@ -231,6 +229,7 @@ fn all_dirs_that_init_writes_are_rotated() {
         let site = tempfile::tempdir().unwrap();
         let leasehold = |line: &str| run(binary(), site.path(), line);
         leasehold(&format!("init --dir . --prefix 2001:db8::/64{machines}")).unwrap();
+
         let load = |cert_dir: &str| {
             let file = |name: &str| site.path().join(cert_dir).join(name);
             let files = TlsFiles {
@@ -246,10 +245,9 @@ fn all_dirs_that_init_writes_are_rotated() {
             "authority/ca.key".to_owned(),
         ]
         .map(|key| change_ownership(site.path().join(key)));
-        let (permissions_before, old) = (
-            permissions.each_ref().map(|read| read()),
-            load("admin").ca().unwrap().to_owned(),
-        );
+        let permissions_before = permissions.each_ref().map(|read| read());
+        let old = load("admin").ca().unwrap().to_owned();
+
         check_contains(
             leasehold("certs rotate trust --dir admin").unwrap_err(),
             "no CA found",
@@ -271,6 +269,7 @@ fn all_dirs_that_init_writes_are_rotated() {
                 );
             }
         }
+
         assert_eq!(
             permissions.each_ref().map(|read| read()),
             permissions_before

@@ -37,15 +37,18 @@ impl Terminal {
             .stdout(device())
             .stderr(device());
         let program = KillOnDrop(command.spawn().unwrap());
+
         let screen = Arc::new(Mutex::new(vt100::Parser::new(lines, columns, 0)));
         let keyboard = File::from(pair.master);
-        let (mut reader, shared_screen) = (keyboard.try_clone().unwrap(), Arc::clone(&screen));
+        let mut reader = keyboard.try_clone().unwrap();
+        let shared_screen = Arc::clone(&screen);
         std::thread::spawn(move || {
             let mut bytes = [0; 4096];
             while let Ok(count @ 1..) = reader.read(&mut bytes) {
                 shared_screen.lock().unwrap().process(&bytes[..count]);
             }
         });
+
         Self {
             program,
             keyboard,

@@ -6,9 +6,10 @@ use leasehold_tests::cluster::{active_leases, start_serving};
 
 use crate::site::{STORES, admin, admin_json, check_contains, obtain_leases, until};
 
+// Covers R11.
 #[test]
 #[ignore = "suite: system"]
-fn r11_clients_that_solicit_after_a_restore_do_not_get_their_old_addresses() {
+fn clients_that_solicit_after_a_restore_do_not_get_their_old_addresses() {
     let (mut cluster, dir) = start_serving();
     obtain_leases(&mut cluster, 20, 3);
     let before = active_leases(&mut cluster);

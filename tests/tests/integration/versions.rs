@@ -9,8 +9,9 @@ use leasehold_tests::cluster::{
 };
 use leasehold_tests::released::admin;
 
+// Covers R10.
 #[test]
-fn r10_a_misspelt_frontend_that_is_rolled_back_does_not_count_as_crashed() -> Result<()> {
+fn a_misspelt_frontend_that_is_rolled_back_does_not_count_as_crashed() -> Result<()> {
     let (mut cluster, dir) = start_serving();
     let profile = cluster.layout().profile_file();
     let file = dir.path().join("misspelt.toml").display().to_string();

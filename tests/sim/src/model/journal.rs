@@ -148,7 +148,8 @@ impl World {
         }
         self.stop_process(s);
         let journal = self.sessions[s].journal.as_mut()?;
-        (journal.sealed, journal.rebooted) = (sealed, true);
+        journal.sealed = sealed;
+        journal.rebooted = true;
         if !sealed {
             // Any earlier state could remain. Only a sabotage reads it, so one is enough: the one without the queue.
             journal

@@ -58,7 +58,8 @@ impl World {
 
     /// Clears past times and fields that are never read again.
     fn clear_irrelevant(&mut self, config: &Config) {
-        let (now, time) = (self.now, self.time);
+        let now = self.now;
+        let time = self.time;
         let zero_if_expired = |until: u8| {
             if until + config.packet_delay <= time {
                 0
@@ -75,6 +76,7 @@ impl World {
                 lease.acked_until = zero_if_past(lease.acked_until);
             }
         };
+
         // `acked_until` matters if it is later than the end of any session's autonomy, because it then delays that
         // session's full expiry. This includes sessions opened later.
         let provable = if config.proofs || config.working_set {
@@ -95,22 +97,23 @@ impl World {
             let matters = lease.acked_until > earliest;
             clear_lease(lease, matters);
         }
+
         for entry in &mut self.log {
             if let Event::Lease { lease, .. } = &mut entry.event {
                 clear_lease(lease, false);
                 lease.skips = 0;
             }
         }
+
         for held in self.held_until.iter_mut().flatten() {
             *held = if *held > now { *held } else { 0 };
         }
+
         for session in &mut self.sessions {
             if session.closed {
-                (
-                    session.extended_at,
-                    session.acked,
-                    session.autonomy_ended_at,
-                ) = (0, 0, None);
+                session.extended_at = 0;
+                session.acked = 0;
+                session.autonomy_ended_at = None;
             }
             session.clear_irrelevant_files(config);
             let has_process = session.process.is_some();
@@ -118,13 +121,16 @@ impl World {
                 if batch.applied && !config.duplicates {
                     batch.acked = 0;
                     for update in batch.updates.iter_mut().flatten() {
-                        (update.valid_until, update.base, update.skips) = (0, 0, 0);
+                        update.valid_until = 0;
+                        update.base = 0;
+                        update.skips = 0;
                     }
                 }
                 if !has_process {
                     batch.sent_at = 0;
                 }
             }
+
             let Some(process) = session.process.as_mut() else {
                 continue;
             };

@@ -70,20 +70,25 @@ impl Process {
         let Some(record) = self.records[address].as_mut() else {
             return;
         };
+
         record.release_due = None;
         let base = if kind == Kind::Promise {
             0
         } else {
             record.version
         };
+
         match record.dirty.as_mut() {
             Some(pending) if pending.kind == Kind::Promise && kind == Kind::Release => {
                 pending.then_release = true;
-                (pending.base, pending.skips) = (base, skips);
+                pending.base = base;
+                pending.skips = skips;
             }
             Some(pending) => {
                 pending.ack_until = pending.ack_until.max(ack_until);
-                (pending.kind, pending.then_release, pending.base) = (kind, false, base);
+                pending.kind = kind;
+                pending.then_release = false;
+                pending.base = base;
                 pending.skips = skips;
             }
             None => {

@@ -87,6 +87,7 @@ impl World {
         if record.client != update.client {
             return Err(Refusal::OtherClient);
         }
+
         let mut lease = record;
         lease.valid_until = if rules.has(Sabotage::ExpiryLowered) {
             update.valid_until
@@ -99,10 +100,12 @@ impl World {
             lease.acked_until.max(update.ack_until)
         };
         self.stamp(&mut lease, Some(number(s)));
+
         let revived = record.state != LeaseState::Active && !rules.has(Sabotage::NotRevived);
         let mut readers = self.readers();
         if revived {
-            (lease.state, lease.skips) = (LeaseState::Active, 0);
+            lease.state = LeaseState::Active;
+            lease.skips = 0;
             rules.milestones.record(Milestone::Revived);
         } else {
             readers &= !(1 << s);
@@ -110,6 +113,7 @@ impl World {
         if self.ranges[address].owner != Some(number(s)) {
             rules.milestones.record(Milestone::PartnerExtended);
         }
+
         self.leases[address] = Some(lease);
         self.emit_lease(address, readers);
         Ok(())

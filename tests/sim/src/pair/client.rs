@@ -252,8 +252,10 @@ impl Client {
     ) -> Option<Response> {
         self.transaction += 1;
         pair.take_replies();
+
         let started = pair.now();
-        let (mut sent, mut send_at) = (0, started);
+        let mut sent = 0;
+        let mut send_at = started;
         while pair.now().saturating_since(started) <= timeout {
             if pair.now() >= send_at {
                 let message = self.message(kind, pair.now().saturating_since(started));
@@ -269,6 +271,7 @@ impl Client {
                 sent += 1;
                 send_at = pair.now() + RETRANSMIT_INTERVAL;
             }
+
             let mut replies = pair.take_replies();
             replies.retain(|_| !self.loses_next());
             let mut responses = replies.iter().filter_map(|h| self.read(h));
@@ -278,8 +281,10 @@ impl Client {
                 self.apply(kind, &response, server);
                 return Some(response);
             }
+
             pair.advance(super::STEP);
         }
+
         None
     }
 

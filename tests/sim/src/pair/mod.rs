@@ -406,11 +406,13 @@ impl Pair {
     }
 
     fn step_front(&mut self, name: &str) {
-        let (now, store_up) = (self.now, self.store_up);
+        let now = self.now;
+        let store_up = self.store_up;
         let front = self.front(name);
         if front.paused {
             return;
         }
+
         if front.connection.is_none() && !front.cut && store_up {
             self.connections += 1;
             let id = ConnectionId(self.connections);
@@ -418,6 +420,7 @@ impl Pair {
             front.connection = Some(id);
             front.engine.connected(now);
         }
+
         let front = self.front(name);
         front.engine.begin_batch(now);
         while let Some(bytes) = front.inbox.pop_front() {
@@ -437,6 +440,7 @@ impl Pair {
                 break;
             }
         }
+
         if let Some((disk, front)) = self.disks.get_mut(name).zip(self.fronts.get_mut(name)) {
             disk.poll(now, &mut front.engine, &mut front.sink);
         }

@@ -41,7 +41,8 @@ impl Pair {
         options
             .predecessors
             .extend((1..incarnation).rev().map(|n| ClusterId(n.into())));
-        (self.machine, self.index) = (Machine::default(), 0);
+        self.machine = Machine::default();
+        self.index = 0;
         self.manager = SessionManager::new(ManagerSettings::default());
         self.clock = LeaderClock::start(ClusterTime::ZERO, self.now);
         self.command(Command::RestoreRows { first: true, rows });

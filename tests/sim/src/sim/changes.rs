@@ -148,7 +148,8 @@ fn change_durations(pool: &mut v1::Pool, rng: &mut SmallRng) {
 /// Moves the end of a pool by `by` leases; the pool keeps at least one.
 fn resize(pool: &mut v1::Pool, by: u32, down: bool) {
     let step = u128::from(by) << (128 - pool.length_bits);
-    let (first, last) = (bound(&pool.first), bound(&pool.last));
+    let first = bound(&pool.first);
+    let last = bound(&pool.last);
     let moved = if down {
         last.saturating_sub(step).max(first)
     } else {

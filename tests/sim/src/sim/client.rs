@@ -262,7 +262,8 @@ impl World {
         client.generation += 1;
         let deadline = client.next_deadline();
         if deadline != LocalTime::NEVER {
-            let (at, generation) = (client.clock.when(deadline), client.generation);
+            let at = client.clock.when(deadline);
+            let generation = client.generation;
             self.at(
                 at,
                 Event::ClientWake {

@@ -128,6 +128,7 @@ impl World {
             }
             _ => {}
         }
+
         let message = match ServerMessage::decode(bytes) {
             Ok(message) => message,
             Err(error) => {
@@ -137,6 +138,7 @@ impl World {
                 return;
             }
         };
+
         let client = &self.clients[number];
         let Some(exchange) = &client.exchange else {
             return;
@@ -149,8 +151,10 @@ impl World {
         if !is_match {
             return;
         }
+
         let now = client.clock.local(self.now);
-        let (message_type, first_sent_at) = (exchange.message, exchange.first_sent_at);
+        let message_type = exchange.message;
+        let first_sent_at = exchange.first_sent_at;
         match (client.state, message.kind) {
             (ClientState::Soliciting, ServerMessageKind::Advertise) => {
                 self.client_on_advertise(number, now, &message)
@@ -174,6 +178,7 @@ impl World {
                 }
             }
         }
+
         // An Advertise without leases leaves the exchange open.
         if self.clients[number]
             .exchange
@@ -257,9 +262,11 @@ impl World {
         );
         let previous_responder = self.clients[number].answered_by.replace(slot);
         let mut no_binding = false;
-        let (mut t1, mut t2) = (u32::MAX, u32::MAX);
+        let mut t1 = u32::MAX;
+        let mut t2 = u32::MAX;
         for ia in &message.ias {
-            let (kind, iaid) = (ia.kind, ia.iaid);
+            let kind = ia.kind;
+            let iaid = ia.iaid;
             let Some(ia_index) = self.clients[number]
                 .associations
                 .iter()

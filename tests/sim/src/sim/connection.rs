@@ -179,10 +179,12 @@ impl World {
         if connection.broken || !connection.node_open {
             return;
         }
-        let (slot, node) = (connection.slot, connection.node);
+        let slot = connection.slot;
+        let node = connection.node;
         if self.store.nodes[node].generation != connection.node_life {
             return;
         }
+
         if self
             .connections
             .cuts
@@ -193,6 +195,7 @@ impl World {
             connection.up.held.push_back(bytes);
             return;
         }
+
         connection.up.received_at = self.now;
         let message = v1::FrontendMessage::decode(&bytes[..]).map_err(|e| e.to_string());
         match message.and_then(|m| ToStore::try_from(&m).map_err(|e| e.to_string())) {
@@ -243,10 +246,12 @@ impl World {
         if connection.broken || !connection.front_open {
             return;
         }
-        let (slot, node) = (connection.slot, connection.node);
+        let slot = connection.slot;
+        let node = connection.node;
         if self.fronts[slot].generation != connection.front_life {
             return;
         }
+
         if self
             .connections
             .cuts
@@ -257,6 +262,7 @@ impl World {
             connection.down.held.push_back(bytes);
             return;
         }
+
         connection.down.received_at = self.now;
         self.front_deliver(
             slot,
@@ -303,7 +309,8 @@ impl World {
             return;
         };
         if std::mem::take(&mut connection.node_open) {
-            let (node, life) = (connection.node, connection.node_life);
+            let node = connection.node;
+            let life = connection.node_life;
             if self.store.nodes[node].generation == life {
                 self.store_disconnect(node, id);
             }
@@ -350,10 +357,8 @@ impl World {
         }
         connection.broken = true;
         self.counts.connections_broken += 1;
-        let (up, down) = (
-            self.rng.random_range(0..=notice_max),
-            self.rng.random_range(0..=notice_max),
-        );
+        let up = self.rng.random_range(0..=notice_max);
+        let down = self.rng.random_range(0..=notice_max);
         self.after(up, Event::UpClosed { connection: id });
         self.after(down, Event::DownClosed { connection: id });
     }
@@ -387,7 +392,8 @@ impl World {
             let Some(connection) = self.connections.all.get(&id) else {
                 continue;
             };
-            let (slot, node) = (connection.slot, connection.node);
+            let slot = connection.slot;
+            let node = connection.node;
             if !self.connections.is_cut_up(slot, node) {
                 let held = self
                     .connections

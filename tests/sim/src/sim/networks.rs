@@ -120,11 +120,13 @@ pub(super) fn draw_network(
         .iter()
         .map(|(name, primary, secondary)| relationship(name, primary, secondary))
         .collect();
+
     let mut pools = Vec::new();
     for (link, direct) in [("direct", true), ("relayed", false)] {
         let link_demand =
             |ia_count: fn(&ClientPlan) -> u8| demand(clients, direct, ia_count).max(1);
-        let (addresses, prefixes) = (link_demand(|c| c.addresses), link_demand(|c| c.prefixes));
+        let addresses = link_demand(|c| c.addresses);
+        let prefixes = link_demand(|c| c.prefixes);
         let (addresses, prefixes) = match flavour {
             Flavour::Scarce => (
                 (addresses * 2 / 3).clamp(2, 16),
@@ -136,6 +138,7 @@ pub(super) fn draw_network(
             Flavour::Auto => (addresses * 8 + 64, prefixes * 8 + 64),
             _ => (addresses * 4 + 16, prefixes * 4 + 16),
         };
+
         for (index, relationship) in (0u16..).zip(&mut relationships) {
             // In the flavour with three frontends and two relationships, both relationships serve one link.
             if flavour == Flavour::Three && !direct && index == 0 {
@@ -155,6 +158,7 @@ pub(super) fn draw_network(
             pools.extend([a, p]);
         }
     }
+
     if flavour == Flavour::Large {
         for pool in pools
             .iter_mut()
@@ -168,6 +172,7 @@ pub(super) fn draw_network(
                 .to_vec();
         }
     }
+
     for pool in &mut pools {
         let small = flavour != Flavour::Large || pool.kind == i32::from(v1::IaKind::Pd);
         pool.range_bits = Some(match flavour {
@@ -176,6 +181,7 @@ pub(super) fn draw_network(
             _ => 6,
         });
     }
+
     for r in &mut relationships {
         r.buckets = match flavour {
             Flavour::Balanced | Flavour::Three | Flavour::Pairs | Flavour::Crowd => {
@@ -188,6 +194,7 @@ pub(super) fn draw_network(
             _ => v1::Answering::Buckets.into(),
         };
     }
+
     let auto = (flavour == Flavour::Auto).then(|| {
         relationships.clear();
         let frontends = frontends(flavour).into_iter().map(str::to_owned).collect();
@@ -197,6 +204,7 @@ pub(super) fn draw_network(
             ..v1::Auto::default()
         }
     });
+
     v1::Network {
         auto,
         links: vec![link("direct", 1), link("relayed", 2)],

@@ -251,7 +251,8 @@ impl World {
         let Some(old) = &self.operator.active else {
             return;
         };
-        let (before, after) = (PoolShape::all_of(old), PoolShape::all_of(new));
+        let before = PoolShape::all_of(old);
+        let after = PoolShape::all_of(new);
         for shape in after.iter().filter(|s| !before.contains(s)) {
             self.operator.unsettled.push(shape.bounds);
             if shape.successor(&before).is_none() {

@@ -248,7 +248,8 @@ mod tests {
     #[test]
     fn exempt_leases_are_not_checked_until_the_exemption_ends() {
         let mut oracle = Oracle::default();
-        let (kept, other) = (Prefix::address(7), Prefix::address(8));
+        let kept = Prefix::address(7);
+        let other = Prefix::address(8);
         oracle.exempt(50, owner(1), Exemption::AllExcept(vec![kept]));
         oracle.record_promise(10, owner(1), other, 100, BY).unwrap();
         oracle.record_promise(10, owner(1), kept, 100, BY).unwrap();

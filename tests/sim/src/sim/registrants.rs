@@ -109,7 +109,8 @@ impl World {
 
     /// Retransmits the client's pending registration or starts the next one.
     pub(super) fn registrant_wake(&mut self, client: usize) {
-        let (now, retransmit_after) = (self.now, self.rng_services.random_range(RETRANSMIT_AFTER));
+        let now = self.now;
+        let retransmit_after = self.rng_services.random_range(RETRANSMIT_AFTER);
         let registrant = self.own_addresses.registrants.entry(client).or_default();
         match &mut registrant.pending {
             Some(pending) if pending.sent < TRANSMISSIONS_MAX => pending.sent += 1,
@@ -212,7 +213,9 @@ impl World {
             ));
             return;
         };
-        let (now, index) = (self.now, self.store.reference.applied());
+
+        let now = self.now;
+        let index = self.store.reference.applied();
         let Some(registrant) = self.own_addresses.registrants.get_mut(&number) else {
             return;
         };
@@ -223,6 +226,7 @@ impl World {
         let Some(done) = registrant.pending.take_if(matches) else {
             return;
         };
+
         if message.options.first(opt::IA_ADDR)
             != Some(&ia_address(done.address, done.valid_secs)[..])
         {
@@ -231,6 +235,7 @@ impl World {
             ));
             return;
         }
+
         let known = registrant.registered.remove(&done.address).is_some();
         if done.valid_secs > 0 {
             registrant
@@ -242,6 +247,7 @@ impl World {
             (true, _) => self.counts.registrations_refreshed += 1,
             (false, _) => self.counts.registrations_made += 1,
         }
+
         if let Some(last) = self
             .own_addresses
             .last_messages

@@ -27,7 +27,8 @@ impl Plan {
     #[must_use]
     pub fn with_services(mut self) -> Self {
         let mut rng = services_rng(self.seed);
-        let (reconfigure, register) = (rng.random_bool(0.5), rng.random_bool(0.5));
+        let reconfigure = rng.random_bool(0.5);
+        let register = rng.random_bool(0.5);
         for link in &mut self.network.links {
             link.reconfigure = reconfigure && rng.random_bool(0.8);
             link.register_addresses = register && rng.random_bool(0.8);

@@ -377,6 +377,7 @@ impl World {
         if self.plan.migrates {
             self.migrate();
         }
+
         for slot in (0..self.fronts.len()).step_by(2) {
             let delay = self.rng.random_range(0..secs(2));
             self.after(delay, Event::FrontStart { slot });
@@ -395,6 +396,7 @@ impl World {
             self.wire_routers();
             self.take_first_orders();
         }
+
         self.schedule_arrivals();
         self.schedule_faults();
         self.schedule_reconfigures();
@@ -402,7 +404,9 @@ impl World {
         for (at, step) in self.plan.script.clone() {
             self.at(at, Event::Script(step));
         }
-        let (faults, healing) = (self.plan.faults_for, self.plan.healing_for);
+
+        let faults = self.plan.faults_for;
+        let healing = self.plan.healing_for;
         self.after(faults, Event::Heal);
         self.after(faults + healing, Event::FinalCheck);
     }

@@ -91,8 +91,9 @@ fn fill(pair: &mut Pair, holders: &[Client]) -> usize {
     new.len()
 }
 
+// Covers R11.
 #[test]
-fn r11_frontends_rebuild_the_store_without_rows() {
+fn frontends_rebuild_the_store_without_rows() {
     for without_waiting in [false, true] {
         let mut pair = Pair::serving(network(64, 0), &BOTH);
         let secret = ReconfigureSecret::new([5; ReconfigureSecret::LEN]);
@@ -144,8 +145,9 @@ fn r11_frontends_rebuild_the_store_without_rows() {
     }
 }
 
+// Covers R11.
 #[test]
-fn r11_a_newer_network_is_adopted_as_written_and_its_frontends_are_admitted() {
+fn a_newer_network_is_adopted_as_written_and_its_frontends_are_admitted() {
     let mut pair = Pair::serving(network(64, 0), &BOTH);
     let mut clients = obtain(&mut pair, 0..10);
     let backup = pair.backup();
@@ -210,8 +212,9 @@ fn r11_a_newer_network_is_adopted_as_written_and_its_frontends_are_admitted() {
     }
 }
 
+// Covers R11.
 #[test]
-fn r11_the_newest_hosts_win_in_either_order() {
+fn the_newest_hosts_win_in_either_order() {
     for late in BOTH {
         let mut pair = Pair::serving(network(4, 0), &BOTH);
         put_hosts(
@@ -256,8 +259,9 @@ fn r11_the_newest_hosts_win_in_either_order() {
     }
 }
 
+// Covers R11.
 #[test]
-fn r11_a_survivor_serves_from_its_own_ranges_even_after_a_second_disaster() {
+fn a_survivor_serves_from_its_own_ranges_even_after_a_second_disaster() {
     let mut pair = Pair::serving(network(256, 0), &BOTH);
     let mut clients = obtain(&mut pair, 0..10);
     pair.advance(TIMEOUT);
@@ -277,8 +281,9 @@ fn r11_a_survivor_serves_from_its_own_ranges_even_after_a_second_disaster() {
     assert!(fill(&mut pair, &clients) > 0);
 }
 
+// Covers R11.
 #[test]
-fn r11_a_session_past_its_autonomy_proves_no_range() {
+fn a_session_past_its_autonomy_proves_no_range() {
     let mut pair = Pair::serving(network(16, 0), &BOTH);
     pair.cut("fe-a");
     pair.advance(Duration::from_secs(400));
@@ -289,8 +294,9 @@ fn r11_a_session_past_its_autonomy_proves_no_range() {
     assert_eq!((clients.len(), fill(&mut pair, &clients)), (16, 0));
 }
 
+// Covers R11.
 #[test]
-fn r11_all_frontends_together_need_no_autonomy() {
+fn all_frontends_together_need_no_autonomy() {
     let mut pair = Pair::serving(network(16, 0), &BOTH);
     let mut clients = obtain(&mut pair, 0..4);
     pair.advance(TIMEOUT);
@@ -302,8 +308,9 @@ fn r11_all_frontends_together_need_no_autonomy() {
     assert_eq!(fill(&mut pair, &clients), 12);
 }
 
+// Covers R11.
 #[test]
-fn r11_ranges_of_a_crashed_session_stay_closed_even_if_their_pool_was_replaced() {
+fn ranges_of_a_crashed_session_stay_closed_even_if_their_pool_was_replaced() {
     for is_replaced in [false, true] {
         let mut file = network(64, 0);
         let mut pair = Pair::serving(file.clone(), &BOTH);
@@ -322,8 +329,9 @@ fn r11_ranges_of_a_crashed_session_stay_closed_even_if_their_pool_was_replaced()
     }
 }
 
+// Covers R11.
 #[test]
-fn r11_no_client_is_withdrawn_wherever_a_handover_is_interrupted() {
+fn no_client_is_withdrawn_wherever_a_handover_is_interrupted() {
     for steps in 1..12 {
         let mut pair = Pair::serving(network(8, 0), &BOTH);
         let backup = pair.backup();
@@ -345,8 +353,9 @@ fn r11_no_client_is_withdrawn_wherever_a_handover_is_interrupted() {
     }
 }
 
+// Covers R11.
 #[test]
-fn r11_a_snapshot_is_proof_for_one_successor() {
+fn a_snapshot_is_proof_for_one_successor() {
     let mut pair = Pair::serving(network(64, 0), &["fe-a"]);
     pair.restore(OldRows::default(), RestoreOptions::default());
     pair.run_until("the last part", |pair| {
@@ -367,8 +376,9 @@ fn r11_a_snapshot_is_proof_for_one_successor() {
     assert_eq!((clients.len(), fill(&mut pair, &clients)), (4, 0));
 }
 
+// Covers R11.
 #[test]
-fn r11_sessions_of_another_cluster_prove_nothing_but_their_clients_renew() {
+fn sessions_of_another_cluster_prove_nothing_but_their_clients_renew() {
     let mut pair = Pair::serving(network(64, 0), &BOTH);
     let mut clients = obtain(&mut pair, 0..4);
     pair.restore(
@@ -386,8 +396,9 @@ fn r11_sessions_of_another_cluster_prove_nothing_but_their_clients_renew() {
     assert_kept(&mut pair, &mut clients);
 }
 
+// Covers R11.
 #[test]
-fn r11_without_survivors_the_first_network_determines_the_wait() {
+fn without_survivors_the_first_network_determines_the_wait() {
     let mut pair = Pair::new(network(64, 0));
     restore(&mut pair, OldRows::default());
     assert_eq!(pair.machine.grants_held_until(), ClusterTime::NEVER);
@@ -399,8 +410,9 @@ fn r11_without_survivors_the_first_network_determines_the_wait() {
     );
 }
 
+// Covers R11.
 #[test]
-fn r11_hosts_that_span_several_parts_are_merged() {
+fn hosts_that_span_several_parts_are_merged() {
     let mut pair = Pair::serving(network(4, 0), &BOTH);
     let hosts = |step| {
         (1..4000)
@@ -425,8 +437,9 @@ fn r11_hosts_that_span_several_parts_are_merged() {
     assert!(usable.eq([true; 2000]));
 }
 
+// Covers R11.
 #[test]
-fn r11_addresses_that_were_freed_since_the_backup_are_assigned_again() {
+fn addresses_that_were_freed_since_the_backup_are_assigned_again() {
     // The survivor's own ranges, and then the whole pool.
     for (frontends, size) in [(&BOTH[..1], 8), (&BOTH[..], 200)] {
         let mut pair = Pair::serving(network(size.into(), 0), frontends);
@@ -476,8 +489,9 @@ fn subnet_of(prefix: Prefix) -> Prefix {
     Prefix::containing(prefix.bits(), 64).expect("a valid length")
 }
 
+// Covers R11.
 #[test]
-fn r11_a_very_large_pool_serves_new_and_rebooted_clients_without_any_survivor() {
+fn a_very_large_pool_serves_new_and_rebooted_clients_without_any_survivor() {
     let mut pair = Pair::serving(
         with_whole_subnet(network(1, 0), subnet_of(address(0))),
         &BOTH,
@@ -491,10 +505,12 @@ fn r11_a_very_large_pool_serves_new_and_rebooted_clients_without_any_survivor() 
     assert_eq!((clients.len(), fill(&mut pair, &clients)), (20, 300));
 }
 
+// Covers R11.
 #[test]
-fn r11_a_handover_does_not_pass_one_pools_lifetimes_on_to_another() {
+fn a_handover_does_not_pass_one_pools_lifetimes_on_to_another() {
     let mut file = network(64, 16);
-    (file.pools[0].valid_lifetime_secs, file.pools[0].mclt_secs) = (60_000, 60_000);
+    file.pools[0].valid_lifetime_secs = 60_000;
+    file.pools[0].mclt_secs = 60_000;
     let mut pair = Pair::serving(file, &BOTH);
     put_hosts(&mut pair, vec![host(0, address(5))]);
     obtain(&mut pair, 0..4);
@@ -506,8 +522,9 @@ fn r11_a_handover_does_not_pass_one_pools_lifetimes_on_to_another() {
     assert!(held["na"].as_millis() / 1000 > 120_000);
 }
 
+// Covers R11.
 #[test]
-fn r11_a_handed_over_lease_or_reservation_extends_the_wait_of_its_pool() {
+fn a_handed_over_lease_or_reservation_extends_the_wait_of_its_pool() {
     for is_reserved in [false, true] {
         let mut file = network(64, 16);
         let mut pair = Pair::serving(file.clone(), &BOTH);
@@ -539,13 +556,16 @@ fn r11_a_handed_over_lease_or_reservation_extends_the_wait_of_its_pool() {
     }
 }
 
+// Covers R11.
 #[test]
-fn r11_later_overrides_reach_running_frontends() {
+fn later_overrides_reach_running_frontends() {
     let mut pair = Pair::serving(network(64, 0), &BOTH);
     put_hosts(&mut pair, vec![host(9, address(5))]);
     let mut clients = obtain(&mut pair, 0..1);
     pair.advance(TIMEOUT);
-    let (backup, before) = (pair.backup(), clients[0].lease());
+    let backup = pair.backup();
+    let before = clients[0].lease();
+
     restore_alone(
         &mut pair,
         backup,
@@ -555,6 +575,7 @@ fn r11_later_overrides_reach_running_frontends() {
         },
     );
     assert!(obtain(&mut pair, 9..10).is_empty());
+
     pair.command(Command::Vouch(Vouch {
         same_network: true,
         trust_renewals: true,
@@ -570,6 +591,7 @@ fn r11_later_overrides_reach_running_frontends() {
         before
     );
     assert_eq!(fill(&mut pair, &clients), 0);
+
     pair.command(Command::OpenPools(v1::OpenPools {
         names: vec!["na".into()],
         unused: Vec::new(),
@@ -586,9 +608,10 @@ fn check_sabotage(mechanism: Mechanism, has_duplicate: impl Fn() -> bool) {
     switch_off(&[]);
 }
 
+// Covers R11.
 #[test]
 #[ignore = "suite: system"]
-fn r11_a_pool_with_shorter_lifetimes_waits_for_the_leases_of_the_former_one() {
+fn a_pool_with_shorter_lifetimes_waits_for_the_leases_of_the_former_one() {
     check_sabotage(Mechanism::FormerUses, || {
         let mut file = network(4, 0);
         file.pools[0].valid_lifetime_secs = 6000;
@@ -615,8 +638,9 @@ fn r11_a_pool_with_shorter_lifetimes_waits_for_the_leases_of_the_former_one() {
     });
 }
 
+// Covers R11.
 #[test]
-fn r11_random_ranges_are_not_drawn_from_a_lost_prefix() {
+fn random_ranges_are_not_drawn_from_a_lost_prefix() {
     check_sabotage(Mechanism::FormerPrefixes, || {
         let mut pair = Pair::serving(network(0, 1), &BOTH);
         let backup = pair.backup();

@@ -26,9 +26,10 @@ fn summary(config: &Config, outcome: &Outcome) -> String {
     )
 }
 
+// Covers FO-211.
 #[test]
 #[ignore = "suite: simulation"]
-fn fo_211_no_address_has_two_owners_in_any_history_of_the_model() {
+fn no_address_has_two_owners_in_any_history_of_the_model() {
     let mut states = 0;
     let mut unseen = Milestone::ALL.to_vec();
     for config in STANDARD.iter().chain(&LARGE) {

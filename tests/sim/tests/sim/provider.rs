@@ -84,12 +84,11 @@ impl Provider {
         let mut network = network(0, u32::from(subscribers).next_power_of_two() * 2);
         network.links[0].identify_by = "interface_id".into();
         let pool = &mut network.pools[0];
-        (
-            pool.preferred_lifetime_secs,
-            pool.valid_lifetime_secs,
-            pool.mclt_secs,
-            pool.autonomy_ms,
-        ) = (0, 0, 0, 0);
+        pool.preferred_lifetime_secs = 0;
+        pool.valid_lifetime_secs = 0;
+        pool.mclt_secs = 0;
+        pool.autonomy_ms = 0;
+
         let mut pair = Pair::new(network);
         pair.entries_per_check = u64::from(subscribers) * 10;
         for (machine, name) in (1..).zip(FRONTENDS) {
@@ -97,6 +96,7 @@ impl Provider {
             pair.start(name);
         }
         pair.advance(Duration::from_secs(4));
+
         let line = |number| {
             let mut router = Client::with_prefix(number);
             router.relays.push(Relay::new(
@@ -110,21 +110,19 @@ impl Provider {
                 renews_at: None,
             }
         };
-        let (lines, rng) = (
-            (0..subscribers).map(line).collect(),
-            SmallRng::seed_from_u64(seed),
-        );
-        let (events, holders, report) = Default::default();
+        let lines = (0..subscribers).map(line).collect();
+        let rng = SmallRng::seed_from_u64(seed);
         let mut provider = Self {
             pair,
             rng,
             lines,
-            events,
+            events: BTreeSet::new(),
             fault: None,
-            holders,
+            holders: BTreeMap::new(),
             session_secs,
-            report,
+            report: Report::default(),
         };
+
         for number in 0..subscribers {
             let secs = provider.rng.random_range(0..session_secs / 4);
             provider.schedule(secs, Event::Connect(number));
@@ -315,10 +313,8 @@ fn a_line_keeps_its_prefix_while_anyone_can_return_it() {
                 Fault::Cut(name),
                 Fault::Outage,
             ];
-            let (fault, secs) = (
-                faults[provider.rng.random_range(0..4)],
-                provider.rng.random_range(2..200),
-            );
+            let fault = faults[provider.rng.random_range(0..4)];
+            let secs = provider.rng.random_range(2..200);
             provider.add_fault(period * 300, secs, fault);
         }
         provider.run(HOUR).assert_explained(&format!("seed {seed}"));

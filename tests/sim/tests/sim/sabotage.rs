@@ -193,7 +193,8 @@ fn is_detected(off: &[Mechanism], rule: &str, scenario: Scenario) -> bool {
         .map(|m| format!("{m:?}"))
         .collect::<Vec<_>>()
         .join(" and ");
-    let (seeds, kind) = (found.seed + 1, format!("{:?}", found.kind));
+    let seeds = found.seed + 1;
+    let kind = format!("{:?}", found.kind);
     println!(
         "{name:<35} {rule:<5} {:<18} {seeds:>5} {kind:<9} {}",
         scenario.0, found.violation

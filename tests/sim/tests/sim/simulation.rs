@@ -107,7 +107,8 @@ fn simulate(seeds: Range<u64>) {
     let (seeds, counts) = run_seeds("simulation", seeds, Plan::draw);
     if seeds >= FULL_COVERAGE_SEEDS {
         assert_features_covered(&counts);
-        let (second, all) = (counts.conflicts_two_addresses, counts.leases);
+        let second = counts.conflicts_two_addresses;
+        let all = counts.leases;
         assert!(
             second * 100 <= all * SECOND_LEASES_PERCENT_MAX,
             "{second} second leases for {all} leases"
@@ -134,9 +135,10 @@ fn no_address_has_two_owners_when_operators_end_or_quarantine_leases() {
     }
 }
 
+// Covers R11.
 #[test]
 #[ignore = "suite: simulation"]
-fn r11_no_address_has_two_owners_after_disasters_under_churn() {
+fn no_address_has_two_owners_after_disasters_under_churn() {
     run_seeds("disasters", 0..DISASTER_SEEDS, Plan::disasters_under_churn);
 }
 
@@ -149,9 +151,10 @@ fn no_address_has_two_owners_after_takeovers() {
     }
 }
 
+// Covers R11.
 #[test]
 #[ignore = "suite: simulation"]
-fn r11_clients_do_not_notice_disasters_that_all_frontends_survive() {
+fn clients_do_not_notice_disasters_that_all_frontends_survive() {
     let (seeds, counts) = run_seeds("survivors", 0..DISASTER_SEEDS, Plan::frontends_survive);
     if seeds >= DISASTER_SEEDS {
         assert_all_nonzero(&[
@@ -161,22 +164,25 @@ fn r11_clients_do_not_notice_disasters_that_all_frontends_survive() {
     }
 }
 
+// Covers R11.
 #[test]
 #[ignore = "suite: system"]
-fn r11_sessions_of_two_clusters_may_have_the_same_epoch() {
+fn sessions_of_two_clusters_may_have_the_same_epoch() {
     run_seeds("equal epochs", 0..2, Plan::restores_with_equal_epochs);
 }
 
+// Covers R11.
 #[test]
 #[ignore = "suite: simulation"]
-fn r11_a_late_witness_affects_only_the_addresses_served_before_it() {
+fn a_late_witness_affects_only_the_addresses_served_before_it() {
     let (_, counts) = run_seeds("late witness", 0..4, Plan::witness_arrives_late);
     assert_all_nonzero(&[("duplicates", counts.duplicates_after_unnoticed_loss)]);
 }
 
+// Covers R11.
 #[test]
 #[ignore = "suite: system"]
-fn r11_witnesses_get_a_head_start_on_a_frontend_that_never_had_a_network() {
+fn witnesses_get_a_head_start_on_a_frontend_that_never_had_a_network() {
     let (_, counts) = run_seeds("no network", 0..2, Plan::session_without_network);
     assert_all_nonzero(&[(
         "admitted after the head start",
@@ -184,9 +190,10 @@ fn r11_witnesses_get_a_head_start_on_a_frontend_that_never_had_a_network() {
     )]);
 }
 
+// Covers R11.
 #[test]
 #[ignore = "suite: system"]
-fn r11_a_handover_ends_leases_whose_extensions_were_never_reported() {
+fn a_handover_ends_leases_whose_extensions_were_never_reported() {
     let (_, counts) = run_seeds("unreported", 0..2, Plan::extensions_never_reported);
     assert_all_nonzero(&[("extensions lost", counts.extensions_lost_in_handover)]);
 }

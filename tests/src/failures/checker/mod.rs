@@ -207,6 +207,7 @@ impl TrafficChecker {
         if message.kind != ServerMessageKind::Reply {
             return;
         }
+
         self.replies.push((at, from));
         let Some(duid) = message.client_id else {
             return;
@@ -220,7 +221,9 @@ impl TrafficChecker {
         else {
             return;
         };
-        let (mut promised, withdrawals_before) = (false, self.withdrawals.len());
+
+        let mut promised = false;
+        let withdrawals_before = self.withdrawals.len();
         for ia in &message.ias {
             for lease in ia.leases() {
                 let refused = lease
@@ -236,11 +239,13 @@ impl TrafficChecker {
                 }
             }
         }
+
         for withdrawal in &mut self.withdrawals[withdrawals_before..] {
             withdrawal
                 .remaining
                 .extend(self.assignments.held_by(local(at), number));
         }
+
         if promised && let Some(client) = self.clients.get_mut(&subscriber) {
             client.duid = duid.to_vec();
             for (kind, since) in std::mem::take(&mut client.waiting) {
@@ -263,9 +268,11 @@ impl TrafficChecker {
         lease: Prefix,
         valid_secs: u32,
     ) -> bool {
-        let (now, valid) = (local(at), Lifetime::from_wire(valid_secs));
+        let now = local(at);
+        let valid = Lifetime::from_wire(valid_secs);
         let held = self.assignments.held_by(now, number);
         let holds = held.contains(&lease);
+
         if valid == Lifetime::ZERO {
             if holds {
                 self.withdrawals.push(Withdrawal {
@@ -277,6 +284,7 @@ impl TrafficChecker {
             self.assignments.end(number, lease);
             return false;
         }
+
         if !holds {
             let is_reused = self
                 .assignments
@@ -292,6 +300,7 @@ impl TrafficChecker {
                 is_reused,
             });
         }
+
         if let Some(double) = self.assignments.promise(now, number, lease, valid) {
             self.duplicates += 1;
             let recipient = self.name_of(number);

@@ -65,8 +65,9 @@ fn from_server(
     });
 }
 
+// Covers FO-912.
 #[test]
-fn fo_912_duplicate_is_detected_unless_the_lease_was_released() {
+fn duplicate_is_detected_unless_the_lease_was_released() {
     let mut checker = TrafficChecker::default();
     from_server(
         &mut checker,
@@ -195,8 +196,9 @@ fn wait_runs_from_first_transmission_to_a_reply_with_leases() {
     );
 }
 
+// Covers R9.
 #[test]
-fn r9_second_lease_is_held_until_the_client_renews_the_other() {
+fn second_lease_is_held_until_the_client_renews_the_other() {
     let mut checker = TrafficChecker::default();
     from_server(&mut checker, 1, msg::REPLY, b"one", &[("2001:db8::1", 100)]);
     from_server(&mut checker, 2, msg::REPLY, b"one", &[("2001:db8::2", 100)]);

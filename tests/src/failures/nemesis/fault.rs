@@ -75,7 +75,8 @@ impl Fault {
     }
 
     fn draw(rng: &mut impl Rng) -> Self {
-        let (frontend, store) = (one_of(rng, &FRONTENDS), one_of(rng, &STORES));
+        let frontend = one_of(rng, &FRONTENDS);
+        let store = one_of(rng, &STORES);
         let any = one_of(rng, &[frontend, store]);
         match rng.random_range(0..17) {
             0 => Self::Killed(any),
@@ -183,7 +184,8 @@ impl Fault {
     }
 
     pub(super) fn inject(self, trial: &mut Trial<'_>) -> Result<()> {
-        let (lab, cluster) = (trial.site.lab, &mut trial.site.cluster);
+        let lab = trial.site.lab;
+        let cluster = &mut trial.site.cluster;
         match self {
             Self::Killed(node) => cluster.kill_node(node),
             Self::Paused(node) => cluster.signal(node, Signal::SIGSTOP),
@@ -268,7 +270,8 @@ impl Fault {
     }
 
     pub(super) fn revert(self, trial: &mut Trial<'_>) -> Result<()> {
-        let (lab, cluster) = (trial.site.lab, &mut trial.site.cluster);
+        let lab = trial.site.lab;
+        let cluster = &mut trial.site.cluster;
         match self {
             Self::Killed(node) | Self::Stopped(node) | Self::Replaced(node) => cluster.run(node),
             Self::Paused(node) => cluster.signal(node, Signal::SIGCONT),

@@ -287,20 +287,16 @@ impl<'lab> Trial<'lab> {
                 .filter(|new| network::is_outside_pools(new.lease))
                 .count();
             round.check_leases(checker, end, [&before, &after])?;
-            let (second, longest) = (
-                round.second_leases(checker)?,
-                round.longest_wait(checker, end)?,
-            );
+            let second = round.second_leases(checker)?;
+            let longest = round.longest_wait(checker, end)?;
             println!("    {second} second leases, longest wait {longest:.1?}");
             tally.second_leases += second;
             tally.longest_wait = tally.longest_wait.max(longest);
             Ok(())
         });
-        let (hour, minute, second) = (
-            started.as_secs() / 3600 % 24,
-            started.as_secs() / 60 % 60,
-            started.as_secs_f64() % 60.0,
-        );
+        let hour = started.as_secs() / 3600 % 24;
+        let minute = started.as_secs() / 60 % 60;
+        let second = started.as_secs_f64() % 60.0;
         result
             .with_context(|| format!("the round began at {hour:02}:{minute:02}:{second:05.2} UTC"))
     }

@@ -128,10 +128,8 @@ impl Round<'_> {
             .waits_since(self.started)
             .filter(|wait| is_generated(&wait.duid))
         {
-            let (waited, explained) = (
-                wait.until.unwrap_or(now).saturating_sub(wait.since),
-                self.allowed_wait(&wait),
-            );
+            let waited = wait.until.unwrap_or(now).saturating_sub(wait.since);
+            let explained = self.allowed_wait(&wait);
             let since = wait.since.saturating_sub(self.started);
             ensure!(
                 waited <= explained,
@@ -205,7 +203,8 @@ mod tests {
             .allowed_wait(&wait)
             .as_secs()
         };
-        let (frontends, stores) = (FRONTENDS.map(Fault::Killed), STORES.map(Fault::Killed));
+        let frontends = FRONTENDS.map(Fault::Killed);
+        let stores = STORES.map(Fault::Killed);
         assert_eq!(explained(&[frontends[0], stores[0]], WaitKind::New), 10);
         assert_eq!(explained(&stores, WaitKind::Renewal), 13);
         assert_eq!(explained(&stores, WaitKind::New), 32);

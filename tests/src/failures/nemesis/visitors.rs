@@ -112,10 +112,12 @@ struct Link {
 impl Link {
     fn run(&mut self, seed: u64, stopping: &AtomicBool) -> Result<()> {
         let mut rng = SmallRng::seed_from_u64(seed);
-        let (mut number, mut next_at) = (0, now());
+        let mut number = 0;
+        let mut next_at = now();
         while !stopping.load(Ordering::Relaxed) {
             if now() >= next_at {
-                (number, next_at) = ((number + 1) % VISITORS, next_at + ARRIVAL_INTERVAL);
+                number = (number + 1) % VISITORS;
+                next_at = next_at + ARRIVAL_INTERVAL;
                 self.arrive(self.routers[number as usize], &mut rng);
             }
 

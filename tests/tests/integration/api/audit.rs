@@ -36,10 +36,8 @@ fn operator_ends_a_lease_and_the_audit_log_survives_a_crash() {
         Ok(active_leases(cluster).into_keys().next())
     });
     let address = first.unwrap().to_string();
-    let (otto, vera) = (
-        issue(&cluster, Role::Operator, "otto"),
-        issue(&cluster, Role::Viewer, "vera"),
-    );
+    let otto = issue(&cluster, Role::Operator, "otto");
+    let vera = issue(&cluster, Role::Viewer, "vera");
     let as_otto = |cluster: &LocalCluster, words: &[&str]| {
         leasehold_tests::released::json("otto", &admin_with(cluster, &otto, words))
     };

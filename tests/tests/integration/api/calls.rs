@@ -34,10 +34,8 @@ fn log(cluster: &LocalCluster) -> String {
 #[test]
 #[ignore = "suite: system"]
 fn every_rpc_has_a_command_that_sends_it() {
-    let (commands, roles) = (
-        rows(include_str!("commands.md")),
-        rows(include_str!("../../../../docs/reference/permissions.md")),
-    );
+    let commands = rows(include_str!("commands.md"));
+    let roles = rows(include_str!("../../../../docs/reference/permissions.md"));
     // Another test checks the role table against the code.
     assert_eq!(
         commands.keys().collect::<Vec<_>>(),

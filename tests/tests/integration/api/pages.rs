@@ -121,7 +121,8 @@ fn all_pages_have_the_same_revision() {
 
     let leader = cluster.leader().unwrap();
     let store = cluster.pid(&leader).unwrap();
-    let (before, started) = (memory(store, "VmRSS").unwrap(), Instant::now());
+    let before = memory(store, "VmRSS").unwrap();
+    let started = Instant::now();
     let listing = cluster.layout().dir().join("leases.json");
     let mut command = Command::new(binary());
     command
@@ -132,9 +133,11 @@ fn all_pages_have_the_same_revision() {
         .stdout(std::fs::File::create(&listing).unwrap())
         .spawn()
         .unwrap();
-    let (mut store_mib, mut command_mib) = (before, 0);
+    let mut store_mib = before;
+    let mut command_mib = 0;
     while let Some(now) = memory(command.id(), "VmHWM") {
-        (store_mib, command_mib) = (store_mib.max(memory(store, "VmRSS").unwrap()), now);
+        store_mib = store_mib.max(memory(store, "VmRSS").unwrap());
+        command_mib = now;
         assert!(started.elapsed() < Duration::from_secs(600));
         std::thread::sleep(Duration::from_millis(20));
     }

@@ -33,10 +33,8 @@ fn records(process: &BackgroundProcess) -> Vec<Value> {
 fn watches_deliver_each_change_once_across_leader_failures() {
     let (mut cluster, _dir) = start_serving();
     let events = follow(&mut cluster, &["events", "--after", "0"]);
-    let (leases, pools) = (
-        follow(&mut cluster, &["leases"]),
-        follow(&mut cluster, &["pools"]),
-    );
+    let leases = follow(&mut cluster, &["leases"]);
+    let pools = follow(&mut cluster, &["pools"]);
     let rounds = size("LEASEHOLD_LEADERS_KILLED", 3);
     for round in 0..rounds {
         let leader = cluster.leader().unwrap();
@@ -67,7 +65,8 @@ fn watches_deliver_each_change_once_across_leader_failures() {
         .collect();
     assert_eq!(numbers, (1..=numbers.len() as u64).collect::<Vec<_>>());
     // A client retransmits if its Reply is late, so one lease may change in several revisions.
-    let (seen, mut revisions) = (records(&leases), BTreeMap::<_, Vec<_>>::new());
+    let seen = records(&leases);
+    let mut revisions = BTreeMap::<_, Vec<_>>::new();
     for change in &seen {
         let lease_revisions = revisions
             .entry(change["lease"].as_str().unwrap())

@@ -181,10 +181,8 @@ fn run(disaster: Disaster, frontends: Frontends) {
     let must_serve = has_survivor || disaster == Disaster::Reverted;
     let timeout = if must_serve { TIMEOUT } else { PATIENCE };
     clients.each(&former, Client::start);
-    let (arrivals, mut served) = (
-        [SMALL, LARGE].map(|link| clients.arrive(link, GROUP)),
-        [None; 2],
-    );
+    let arrivals = [SMALL, LARGE].map(|link| clients.arrive(link, GROUP));
+    let mut served = [None; 2];
     let all_served = clients.run_until(timeout, |clients| {
         for (group, time) in arrivals.iter().zip(&mut served) {
             *time = time.or(clients
@@ -217,7 +215,8 @@ fn run(disaster: Disaster, frontends: Frontends) {
         Some(time) => format!("{:.1} s", time.as_secs_f64()),
         None => format!("held for {}", format_millis(wait_ms)),
     });
-    let (duplicates, all) = (clients.duplicates.len(), before.len());
+    let duplicates = clients.duplicates.len();
+    let all = before.len();
     let line = format!(
         "{disaster:?} | {frontends:?} | {duplicates} | {renumbered} of {all} | {commands} | {small} | {large}"
     );
@@ -236,6 +235,7 @@ fn run(disaster: Disaster, frontends: Frontends) {
 
 macro_rules! rows {
     ($($(#[$attribute:meta])? $name:ident: $disaster:ident, $frontends:ident;)*) => {$(
+        // Covers R11.
         #[test]
         $(#[$attribute])?
         fn $name() {
@@ -245,22 +245,22 @@ macro_rules! rows {
 }
 
 rows! {
-    r11_majority_lost_frontends_alive: MajorityLost, Alive;
-    #[ignore = "suite: system"] r11_all_lost_frontends_alive: AllLost, Alive;
-    #[ignore = "suite: failures"] r11_stale_backup_frontends_lost: StaleBackup, Lost;
-    #[ignore = "suite: failures"] r11_majority_lost_frontends_restarted: MajorityLost, Restarted;
-    #[ignore = "suite: failures"] r11_majority_lost_frontends_lost: MajorityLost, Lost;
-    #[ignore = "suite: failures"] r11_majority_lost_one_partner_lost: MajorityLost, OneLost;
-    #[ignore = "suite: failures"] r11_all_lost_frontends_restarted: AllLost, Restarted;
-    #[ignore = "suite: failures"] r11_all_lost_frontends_lost: AllLost, Lost;
-    #[ignore = "suite: failures"] r11_all_lost_one_partner_lost: AllLost, OneLost;
-    #[ignore = "suite: failures"] r11_reverted_node_frontends_alive: Reverted, Alive;
-    #[ignore = "suite: failures"] r11_reverted_node_frontends_restarted: Reverted, Restarted;
-    #[ignore = "suite: failures"] r11_reverted_node_frontends_lost: Reverted, Lost;
-    #[ignore = "suite: failures"] r11_reverted_node_one_partner_lost: Reverted, OneLost;
-    #[ignore = "suite: failures"] r11_stale_backup_frontends_alive: StaleBackup, Alive;
-    #[ignore = "suite: failures"] r11_stale_backup_frontends_restarted: StaleBackup, Restarted;
-    #[ignore = "suite: failures"] r11_stale_backup_one_partner_lost: StaleBackup, OneLost;
+    recovers_from_a_lost_majority_with_frontends_alive: MajorityLost, Alive;
+    #[ignore = "suite: system"] recovers_from_a_lost_store_with_frontends_alive: AllLost, Alive;
+    #[ignore = "suite: failures"] recovers_from_a_stale_backup_with_frontends_lost: StaleBackup, Lost;
+    #[ignore = "suite: failures"] recovers_from_a_lost_majority_with_frontends_restarted: MajorityLost, Restarted;
+    #[ignore = "suite: failures"] recovers_from_a_lost_majority_with_frontends_lost: MajorityLost, Lost;
+    #[ignore = "suite: failures"] recovers_from_a_lost_majority_with_one_partner_lost: MajorityLost, OneLost;
+    #[ignore = "suite: failures"] recovers_from_a_lost_store_with_frontends_restarted: AllLost, Restarted;
+    #[ignore = "suite: failures"] recovers_from_a_lost_store_with_frontends_lost: AllLost, Lost;
+    #[ignore = "suite: failures"] recovers_from_a_lost_store_with_one_partner_lost: AllLost, OneLost;
+    #[ignore = "suite: failures"] recovers_from_a_reverted_node_with_frontends_alive: Reverted, Alive;
+    #[ignore = "suite: failures"] recovers_from_a_reverted_node_with_frontends_restarted: Reverted, Restarted;
+    #[ignore = "suite: failures"] recovers_from_a_reverted_node_with_frontends_lost: Reverted, Lost;
+    #[ignore = "suite: failures"] recovers_from_a_reverted_node_with_one_partner_lost: Reverted, OneLost;
+    #[ignore = "suite: failures"] recovers_from_a_stale_backup_with_frontends_alive: StaleBackup, Alive;
+    #[ignore = "suite: failures"] recovers_from_a_stale_backup_with_frontends_restarted: StaleBackup, Restarted;
+    #[ignore = "suite: failures"] recovers_from_a_stale_backup_with_one_partner_lost: StaleBackup, OneLost;
 }
 
 #[test]
@@ -293,9 +293,10 @@ fn recover_changes_nothing_without_need_or_confirmation() {
     assert_eq!(cluster.status().unwrap().cluster_id, id);
 }
 
+// Covers R11.
 #[test]
 #[ignore = "suite: failures"]
-fn r11_rollback_of_all_nodes_is_recovered_right_after_their_start() {
+fn rollback_of_all_nodes_is_recovered_right_after_their_start() {
     let (mut cluster, dir) = start();
     let restart_after = |cluster: &mut LocalCluster, script: &str| {
         for name in STORES {

@@ -23,9 +23,10 @@ fn held_pools(cluster: &mut LocalCluster) -> Vec<String> {
         .collect()
 }
 
+// Covers R11.
 #[test]
 #[ignore = "suite: failures"]
-fn r11_pools_are_opened_one_at_a_time_without_another_restore() {
+fn pools_are_opened_one_at_a_time_without_another_restore() {
     let (mut cluster, dir) = start();
     let mut clients = Clients::new(servers(&cluster));
     Disaster::StaleBackup.prepare(&mut cluster).unwrap();
@@ -68,9 +69,10 @@ fn r11_pools_are_opened_one_at_a_time_without_another_restore() {
     add_clients(&mut cluster, &mut clients);
 }
 
+// Covers R11.
 #[test]
 #[ignore = "suite: failures"]
-fn r11_a_site_that_was_reverted_whole_is_recovered_as_status_advises() {
+fn a_site_that_was_reverted_whole_is_recovered_as_status_advises() {
     let (mut cluster, dir) = start();
     let restart_after = |cluster: &mut LocalCluster, script: &str| {
         for name in FRONTENDS.iter().chain(&STORES) {

@@ -57,8 +57,9 @@ fn bundle(cluster: &LocalCluster, name: &str) -> (Option<i32>, String) {
     (output.status.code(), text)
 }
 
+// Covers SEC-07.
 #[test]
-fn sec_07_no_planted_secret_appears_in_a_bundle() {
+fn no_planted_secret_appears_in_a_bundle() {
     let (mut cluster, _dir) = lay_out(1, &["fe-a", "fe-b"]);
     let secret = cluster
         .layout()

@@ -117,10 +117,8 @@ fn faults_of_a_running_cluster_are_found_and_a_healthy_one_has_none() {
     set_clock(&file("store-2.clock"), 0);
     set_clock(&file("fe-b.clock"), 0);
 
-    let (ca, cert) = (
-        CertificateAuthority::open(&file("certs")).unwrap(),
-        file("certs/frontend-fe-a.pem"),
-    );
+    let ca = CertificateAuthority::open(&file("certs")).unwrap();
+    let cert = file("certs/frontend-fe-a.pem");
     let now = (unix_ms() / 1000).cast_signed();
     let expiring = Validity {
         not_before_unix_secs: now - 300 * 86_400,

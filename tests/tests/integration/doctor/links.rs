@@ -22,11 +22,9 @@ fn a_new_site_has_no_finding_until_its_link_or_port_fails() {
     in_lab(
         "a_new_site_has_no_finding_until_its_link_or_port_fails",
         |lab| {
-            let (machine, site, program) = (
-                lab.add_client(Place::Direct)?,
-                lab.dir().join("site"),
-                binary(),
-            );
+            let machine = lab.add_client(Place::Direct)?;
+            let site = lab.dir().join("site");
+            let program = binary();
             let [store, frontend, profile, network] = ["store", "frontend", "admin", "network"]
                 .map(|name| site.join(format!("{name}.toml")));
             let line = |args: &str, last: &Path| -> Vec<_> {

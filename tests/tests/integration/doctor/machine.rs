@@ -13,10 +13,8 @@ use super::{SLOW, checks, command_in, doctor, doctor_with, expect_finding};
 #[test]
 fn config_and_certificate_faults_are_found() {
     let (cluster, dir) = lay_out(1, &["fe-a"]);
-    let (config, certs) = (
-        cluster.layout().config_file("store-1"),
-        cluster.layout().certificates(),
-    );
+    let config = cluster.layout().config_file("store-1");
+    let certs = cluster.layout().certificates();
     let diagnose = || doctor(&[&config], None);
     let is_ok = || checks(&diagnose().1, "ok").contains(&"certificates".to_owned());
     assert!(is_ok());
@@ -81,10 +79,8 @@ fn config_and_certificate_faults_are_found() {
 #[ignore = "suite: failures"]
 fn a_disk_that_is_slow_or_full_or_hangs_is_found() {
     let (cluster, dir) = lay_out_with(Timeouts::Default, 1, &[]);
-    let (config, data) = (
-        cluster.layout().config_file("store-1"),
-        cluster.layout().data_dir("store-1"),
-    );
+    let config = cluster.layout().config_file("store-1");
+    let data = cluster.layout().data_dir("store-1");
     let slow = build_preload(&dir.path().join("slow.so"), SLOW).unwrap();
     expect_finding("the disk is slow", ("disk", "is slow"), || {
         let mut program = Command::new("env");

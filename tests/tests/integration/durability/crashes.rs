@@ -223,7 +223,8 @@ impl Site {
         assert_eq!(lost, 0);
         let mostly_assigned = enough.unwrap() - started;
 
-        let (reserved, freed) = (self.reserve(), self.release(started));
+        let reserved = self.reserve();
+        let freed = self.release(started);
         let line = format!(
             "{event} | {} | {lost} | {addresses} of {FREE} | {prefixes} of {FREE} | {mostly_assigned:.1?} | {reserved:.1?} | {freed:.1?}",
             self.frontends.len()
@@ -233,7 +234,8 @@ impl Site {
 
     /// Reserves a low address of the /64, and returns how long its host takes to receive it.
     fn reserve(&mut self) -> Duration {
-        let (host, started) = (self.clients.arrive(LARGE, 1), Instant::now());
+        let host = self.clients.arrive(LARGE, 1);
+        let started = Instant::now();
         let duid = self.clients.duid(&host);
         admin_json(
             &self.cluster,
@@ -247,6 +249,7 @@ impl Site {
                 "2001:db8:2::21",
             ],
         );
+
         let reserved = Some(Prefix::address(0x2001_0db8_0002_u128 << 80 | 0x21));
         while self.clients.addresses(&host) != [reserved] {
             assert!(
@@ -263,6 +266,7 @@ impl Site {
                     clients.addresses(&host) == [reserved]
                 });
         }
+
         started.elapsed()
     }
 
@@ -271,7 +275,8 @@ impl Site {
         // A Release skips a terminated session once the frontend has known of it for up to two safety margins.
         std::thread::sleep(Duration::from_secs(16).saturating_sub(restarted.elapsed()));
         let prefix = self.clients.addresses(&self.router)[0].unwrap();
-        let (duid, started) = (self.clients.duid(&self.router), Instant::now());
+        let duid = self.clients.duid(&self.router);
+        let started = Instant::now();
         self.clients.each(&self.router, Client::release);
         self.clients
             .run_until(Duration::from_millis(200), |_| false);
@@ -351,33 +356,38 @@ fn power_cut(frontends: &'static [&'static str]) {
     site.measure("power cut", MOST);
 }
 
+// Covers R12.
 #[test]
 #[ignore = "suite: failures"]
-fn r12_crashes_of_a_lone_frontend_lose_and_close_nothing() {
+fn crashes_of_a_lone_frontend_lose_and_close_nothing() {
     crash_during_store_outage(LONE);
 }
 
+// Covers R12.
 #[test]
 #[ignore = "suite: system"]
-fn r12_crashes_of_a_pair_lose_and_close_nothing() {
+fn crashes_of_a_pair_lose_and_close_nothing() {
     crash_during_store_outage(PAIR);
 }
 
+// Covers R12.
 #[test]
 #[ignore = "suite: failures"]
-fn r12_power_cut_leaves_a_lone_frontend_most_of_its_pools() {
+fn power_cut_leaves_a_lone_frontend_most_of_its_pools() {
     power_cut(LONE);
 }
 
+// Covers R12.
 #[test]
 #[ignore = "suite: failures"]
-fn r12_power_cut_leaves_a_pair_most_of_its_pools() {
+fn power_cut_leaves_a_pair_most_of_its_pools() {
     power_cut(PAIR);
 }
 
+// Covers R12.
 #[test]
 #[ignore = "suite: failures"]
-fn r12_journal_sealed_in_a_store_outage_survives_a_power_cut() {
+fn journal_sealed_in_a_store_outage_survives_a_power_cut() {
     let mut site = Site::start(LONE, true);
     site.cluster.kill(STORE).unwrap();
     site.add_clients(10);
@@ -403,9 +413,10 @@ fn expect_no_duplicate(mut site: Site) {
     assert_eq!(site.clients.duplicates, []);
 }
 
+// Covers R12.
 #[test]
 #[ignore = "suite: failures"]
-fn r12_power_cut_in_a_store_outage_keeps_the_used_ranges_closed() {
+fn power_cut_in_a_store_outage_keeps_the_used_ranges_closed() {
     let mut site = Site::start(LONE, true);
     site.cluster.kill(STORE).unwrap();
     site.add_clients(10);
@@ -414,9 +425,10 @@ fn r12_power_cut_in_a_store_outage_keeps_the_used_ranges_closed() {
     expect_no_duplicate(site);
 }
 
+// Covers R12.
 #[test]
 #[ignore = "suite: system"]
-fn r12_damaged_journal_keeps_the_used_ranges_closed() {
+fn damaged_journal_keeps_the_used_ranges_closed() {
     let mut site = Site::start(LONE, false);
     site.cluster.kill(STORE).unwrap();
     site.add_clients(10);
@@ -427,9 +439,10 @@ fn r12_damaged_journal_keeps_the_used_ranges_closed() {
     expect_no_duplicate(site);
 }
 
+// Covers R12.
 #[test]
 #[ignore = "suite: failures"]
-fn r12_earlier_copy_of_the_journal_keeps_the_used_ranges_closed() {
+fn earlier_copy_of_the_journal_keeps_the_used_ranges_closed() {
     let mut site = Site::start(LONE, false);
     site.cluster.kill(STORE).unwrap();
     site.add_clients(1);
@@ -441,9 +454,10 @@ fn r12_earlier_copy_of_the_journal_keeps_the_used_ranges_closed() {
     expect_no_duplicate(site);
 }
 
+// Covers R12.
 #[test]
 #[ignore = "suite: failures"]
-fn r12_full_disk_does_not_stop_service_or_leave_an_incomplete_journal() {
+fn full_disk_does_not_stop_service_or_leave_an_incomplete_journal() {
     let mut site = Site::start(LONE, true);
     site.cluster.kill(STORE).unwrap();
     site.disks
@@ -462,9 +476,10 @@ fn r12_full_disk_does_not_stop_service_or_leave_an_incomplete_journal() {
     expect_no_duplicate(site);
 }
 
+// Covers R12.
 #[test]
 #[ignore = "suite: failures"]
-fn r12_copy_of_the_disk_on_other_hardware_assigns_nothing_twice() {
+fn copy_of_the_disk_on_other_hardware_assigns_nothing_twice() {
     let mut site = Site::start(LONE, true);
     let state = site.disks.as_ref().unwrap().host_path(&site.disk_dirs()[1]);
     let files = ["lock", "lock.journal", "lock.working-set"]

@@ -19,9 +19,10 @@ fn log_of(cluster: &LocalCluster, name: &str) -> String {
     fs::read_to_string(cluster.layout().log_file(name)).unwrap()
 }
 
+// Covers FO-913.
 #[test]
 #[ignore = "suite: failures"]
-fn fo_913_leader_with_hung_disk_is_replaced_and_rejoins_as_follower() {
+fn leader_with_hung_disk_is_replaced_and_rejoins_as_follower() {
     let (mut cluster, _dir) = lay_out_with(Timeouts::Default, 3, &["fe-a", "fe-b"]);
     // Declared after the cluster, so it is dropped first: a process that writes to a frozen disk cannot be killed.
     let disks = Disks::mount(&STORES.map(|name| cluster.layout().data_dir(name))).unwrap();
@@ -99,9 +100,10 @@ int fdatasync(int fd) {
 }
 "#;
 
+// Covers FO-913.
 #[test]
 #[ignore = "suite: failures"]
-fn fo_913_store_on_slow_disks_elects_serves_and_warns() {
+fn store_on_slow_disks_elects_serves_and_warns() {
     let (mut cluster, dir) = lay_out_with(Timeouts::Default, 3, &["fe-a", "fe-b"]);
     wrap_processes(
         &mut cluster,

@@ -4,8 +4,9 @@ use leasehold_tests::cluster::{Timeouts, start_serving_with, under_load, wait_fo
 
 use crate::site::STORES;
 
+// Covers FO-212, FO-214, FO-913.
 #[test]
-fn fo_212_fo_214_fo_913_killing_a_follower_the_leader_or_all_nodes_loses_nothing() {
+fn killing_a_follower_the_leader_or_all_nodes_loses_nothing() {
     let (mut cluster, _dir) = start_serving_with(Timeouts::Default);
     under_load(&mut cluster, "store nodes killed", |cluster, run| {
         let leader = cluster.leader().unwrap();

@@ -111,7 +111,8 @@ pub(super) fn wait_for_hook(
 /// New clients arrive and finally release their leases. The leader is killed before, during and after an outage of the
 /// receiver, which lasts 60% of the time.
 fn deliver_through_failures(per_second: u32, secs: u64, has_hook: bool) {
-    let ((mut cluster, _dir), endpoint) = (lay_out(3, &["fe-a"]), Endpoint::start());
+    let (mut cluster, _dir) = lay_out(3, &["fe-a"]);
+    let endpoint = Endpoint::start();
     if has_hook {
         for name in STORES {
             append_config(&cluster, name, &endpoint.hook(&cluster, "billing", 200));
@@ -214,7 +215,8 @@ fn latency_with_and_without_a_hook() {
 #[test]
 #[ignore = "suite: system"]
 fn failing_hooks_are_bounded_reported_and_kept_until_removed() {
-    let ((mut cluster, _dir), endpoint) = (lay_out(1, &["fe-a"]), Endpoint::start());
+    let (mut cluster, _dir) = lay_out(1, &["fe-a"]);
+    let endpoint = Endpoint::start();
     let add = |name, status, keys| {
         append_config(
             &cluster,

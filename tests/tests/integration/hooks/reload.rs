@@ -32,9 +32,11 @@ fn expect_leader(cluster: &mut LocalCluster, name: &str) {
 #[test]
 #[ignore = "suite: system"]
 fn hooks_and_lookups_are_reloaded_and_a_leader_that_lacks_them_yields() {
-    let ((mut cluster, dir), endpoint) = (lay_out(3, &["fe-a"]), Endpoint::start());
+    let (mut cluster, dir) = lay_out(3, &["fe-a"]);
+    let endpoint = Endpoint::start();
     serve(&mut cluster);
-    let (pids, first) = (cluster.pids(), cluster.leader().unwrap());
+    let pids = cluster.pids();
+    let first = cluster.leader().unwrap();
     let others = Vec::from_iter(STORES.into_iter().filter(|name| *name != first));
     let hook = endpoint.hook(&cluster, "billing", 200);
     for name in [&first, others[0]] {

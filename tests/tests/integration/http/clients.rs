@@ -14,7 +14,8 @@ use crate::site::obtain_leases;
 #[ignore = "suite: interop"]
 fn generated_clients_list_leases_add_a_host_and_follow_a_watch() {
     let mut site = Site::start_with(1, |_| {});
-    let (api, dir) = (site.client("operator"), tempfile::tempdir().unwrap());
+    let api = site.client("operator");
+    let dir = tempfile::tempdir().unwrap();
     std::fs::write(
         dir.path().join("openapi.json"),
         api.get("/v1/openapi.json").body,

@@ -12,7 +12,8 @@ use super::site::{Client, Response, Site};
 #[ignore = "suite: system"]
 fn the_network_is_managed_over_http() {
     let mut site = Site::start();
-    let (admin, viewer) = (site.client("admin"), site.client("viewer"));
+    let admin = site.client("admin");
+    let viewer = site.client("viewer");
     let run = Run::start(new_client_plan(&site.cluster, 20, Duration::from_secs(1))).unwrap();
     files_are_checked(&viewer);
     edits_are_not_lost(&admin);
@@ -104,10 +105,8 @@ fn files_are_checked(viewer: &Client) {
 
 fn edits_are_not_lost(admin: &Client) {
     let conditional = |path| admin.header("If-Match", admin.get(path).header("etag").unwrap());
-    let (by_version, by_source) = (
-        conditional("/v1/network"),
-        conditional("/v1/network/source"),
-    );
+    let by_version = conditional("/v1/network");
+    let by_source = conditional("/v1/network/source");
     let commented = format!("# Ours{NETWORK}");
     assert_eq!(put(&by_source, "", &commented).expect(200)["changed"], true);
     assert_eq!(put(admin, "", &commented).expect(200)["changed"], false);

@@ -20,13 +20,15 @@ fn conditions_and_downloads_survive_what_proxies_do() {
     let api = site.client("admin");
     api.put("/v1/hosts/camera", &json!({ "mac": "52:54:00:00:00:21" }))
         .expect(200);
+
     for (read, write) in [
         ("/v1/hosts/camera", "/v1/hosts/camera"),
         ("/v1/network/source", "/v1/network"),
     ] {
         for form in ["W/TAG", "\"9-9\", TAG", "TAG-gzip"] {
             let response = api.get(read);
-            let (tag, body) = (response.header("etag").unwrap(), response.expect(200));
+            let tag = response.header("etag").unwrap();
+            let body = response.expect(200);
             let given = form.replace("TAG", tag).replace("\"-gzip", "-gzip\"");
             let unchanged = api.header("If-None-Match", &given).get(read);
             assert_eq!(
@@ -37,6 +39,7 @@ fn conditions_and_downloads_survive_what_proxies_do() {
                 ),
                 (304, Some(tag), 0)
             );
+
             api.header("If-None-Match", "\"9-9\"").get(read).expect(200);
             api.header("If-None-Match", &given)
                 .put(write, &body)
@@ -50,6 +53,7 @@ fn conditions_and_downloads_survive_what_proxies_do() {
             api.header("If-Match", &given).put(write, &body).expect(200);
         }
     }
+
     // The client speaks HTTP/1.0, in which only the length reveals an interrupted download.
     for path in ["/v1/hosts.csv", "/v1/leases.csv", "/v1/backup"] {
         let download = api.get(path);
@@ -80,10 +84,8 @@ fn downloads_need_no_temporary_directory() {
 
 /// Starts a proxy in front of the site, with a configuration in which the nodes have the names of the guide.
 fn start_proxy(site: &mut Site, api: &Client, program: &str, config: &str) -> (Client, KillOnDrop) {
-    let (address, dir) = (
-        free_address().unwrap(),
-        site.cluster.layout().dir().to_owned(),
-    );
+    let address = free_address().unwrap();
+    let dir = site.cluster.layout().dir().to_owned();
     let own = |end| {
         fs::read_to_string(
             site.cluster
@@ -95,6 +97,7 @@ fn start_proxy(site: &mut Site, api: &Client, program: &str, config: &str) -> (C
     };
     fs::write(dir.join("dhcp.pem"), own("pem") + &own("key")).unwrap();
     fs::copy(site.ca(), dir.join("leasehold-ca.pem")).unwrap();
+
     let mut config = config.replace(&format!("/etc/{program}"), dir.to_str().unwrap());
     for listen in ["[::]:443", ":::443"] {
         config = config.replace(listen, &address.to_string());
@@ -105,10 +108,9 @@ fn start_proxy(site: &mut Site, api: &Client, program: &str, config: &str) -> (C
             &api.on(site, name).address.to_string(),
         );
     }
-    let (file, mut command) = (
-        dir.join(format!("{program}.conf")),
-        debian::program(program).unwrap().command(),
-    );
+
+    let file = dir.join(format!("{program}.conf"));
+    let mut command = debian::program(program).unwrap().command();
     if program == "nginx" {
         let kinds = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"];
         let paths = kinds
@@ -121,12 +123,14 @@ fn start_proxy(site: &mut Site, api: &Client, program: &str, config: &str) -> (C
     } else {
         command.arg("-f");
     }
+
     fs::write(&file, config).unwrap();
     let process = KillOnDrop(command.arg(file).spawn().unwrap());
     let proxy = Client {
         address,
         ..api.clone()
     };
+
     until(&mut site.cluster, "the proxy", |_| {
         curl(&proxy, "/v1/status")
             .output()

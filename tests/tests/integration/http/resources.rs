@@ -29,7 +29,8 @@ fn hosts_and_leases() {
 
 /// One field of every item of a list, with each page from a different node.
 fn column(site: &Site, api: &Client, path: &str, key: &str) -> Vec<String> {
-    let (mut values, mut next) = (Vec::new(), path.to_owned());
+    let mut values = Vec::new();
+    let mut next = path.to_owned();
     for turn in 0..20 {
         let page = api
             .on(site, &format!("store-{}", turn % 3 + 1))

@@ -232,7 +232,8 @@ fn bad_requests_are_problems(api: &Client) {
 
 fn cursors_work_on_any_node(site: &Site, api: &Client) {
     let column = |list: &str, limit: usize, key: &str| {
-        let (mut values, mut cursor) = (Vec::new(), String::new());
+        let mut values = Vec::new();
+        let mut cursor = String::new();
         for node in NODES.iter().cycle().take(100) {
             let page = api
                 .on(site, node)
@@ -326,7 +327,9 @@ fn example(line: &str) -> (&'static str, String) {
 }
 
 fn each_role_has_its_documented_routes(site: &Site, api: &Client) {
-    let (clients, mut wrong) = (ROLES.map(|role| site.client(role)), Vec::new());
+    let clients = ROLES.map(|role| site.client(role));
+    let mut wrong = Vec::new();
+
     for (operation, number) in operations(api).into_iter().zip(1000..) {
         let (method, template) = operation.line.split_once(' ').unwrap();
         let name = match template.split('/').nth(2).unwrap() {
@@ -347,6 +350,7 @@ fn each_role_has_its_documented_routes(site: &Site, api: &Client) {
                 ""
             };
         let body = if method == "GET" { "" } else { &body };
+
         let status = |client: &Client| {
             client
                 .open(method, &path, "", body.as_bytes())
@@ -369,6 +373,7 @@ fn each_role_has_its_documented_routes(site: &Site, api: &Client) {
             }
         }
     }
+
     assert!(wrong.is_empty(), "{wrong:#?}");
 }
 

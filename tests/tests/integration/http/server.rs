@@ -72,7 +72,8 @@ fn sessions_work_on_every_node_until_they_end(site: &Site, anonymous: &Client) {
     let expect_everywhere = |client: &Client, status| {
         STORES.map(|node| client.on(site, node).get(SESSION).expect(status))
     };
-    let (first, second) = (log_in(), log_in());
+    let first = log_in();
+    let second = log_in();
     assert!(
         expect_everywhere(&first, 200)
             .iter()
@@ -192,10 +193,8 @@ fn one_client_cannot_lock_out_others(site: &mut Site) {
 fn a_supplied_certificate_is_reloaded_and_the_rate_is_limited() {
     let mut metrics = None;
     let site = Site::start_with(1, |cluster| {
-        let (dir, file) = (
-            cluster.layout().dir(),
-            cluster.layout().config_file("store-1"),
-        );
+        let dir = cluster.layout().dir();
+        let file = cluster.layout().config_file("store-1");
         for end in ["pem", "key"] {
             fs::copy(
                 dir.join(format!("certs/store-store-1.{end}")),
@@ -213,7 +212,8 @@ fn a_supplied_certificate_is_reloaded_and_the_rate_is_limited() {
         append_config(cluster, "store-1", "cert = \"web.pem\"\nkey = \"web.key\"");
         metrics = Some(add_metrics(cluster, "store-1"));
     });
-    let (hasty, dir) = (site.client("viewer"), site.cluster.layout().dir());
+    let hasty = site.client("viewer");
+    let dir = site.cluster.layout().dir();
     let refusal = (0..100)
         .map(|_| hasty.get(SESSION))
         .find(|response| response.status != 200)
@@ -243,10 +243,8 @@ fn a_supplied_certificate_is_reloaded_and_the_rate_is_limited() {
     anonymous.get("/healthz").expect(200);
     site.client("admin").get(SESSION).expect(200);
 
-    let (ca, day) = (
-        CertificateAuthority::create(&dir.join("other"), "other").unwrap(),
-        Validity::days(1).unwrap(),
-    );
+    let ca = CertificateAuthority::create(&dir.join("other"), "other").unwrap();
+    let day = Validity::days(1).unwrap();
     let new = ca
         .issue_for_hosts(Role::Store, "web", &["::1".to_owned()], day, dir, false)
         .unwrap()

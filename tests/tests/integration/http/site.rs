@@ -209,11 +209,14 @@ impl Client {
             request += &format!("Content-Type: {content_type}\r\n");
         }
         request += &format!("Content-Length: {}\r\n\r\n", body.len());
-        let (mut reader, mut head) = (BufReader::new(self.connect()?), String::new());
+
+        let mut reader = BufReader::new(self.connect()?);
+        let mut head = String::new();
         reader
             .get_mut()
             .write_all(&[request.as_bytes(), body].concat())?;
         while reader.read_line(&mut head)? > 2 {}
+
         let status = head
             .get(9..12)
             .ok_or(io::ErrorKind::UnexpectedEof)?
@@ -303,7 +306,8 @@ pub(crate) struct Event {
 impl Stream {
     /// `None` once the server has ended the stream.
     pub(crate) fn next_event(&mut self) -> Option<Event> {
-        let (mut event, start) = (Event::default(), std::time::Instant::now());
+        let mut event = Event::default();
+        let start = std::time::Instant::now();
         for line in (&mut self.reader).lines() {
             assert!(
                 start.elapsed() < TIMEOUT,

@@ -101,13 +101,12 @@ impl FreeRadius {
     /// Starts or restarts the server.
     pub(super) fn start(&mut self, cluster: &mut LocalCluster, users: &str) {
         self.stop();
-        let (dir, program) = (self.dir.path(), debian::program("freeradius").unwrap());
+        let dir = self.dir.path();
+        let program = debian::program("freeradius").unwrap();
         fs::write(dir.join("users"), users).unwrap();
         let dictionaries = debian::program("dictionary.rfc6911").unwrap();
-        let (log, mut command) = (
-            fs::File::create(dir.join("log")).unwrap(),
-            program.command(),
-        );
+        let log = fs::File::create(dir.join("log")).unwrap();
+        let mut command = program.command();
         command
             .args(["-f", "-l", "stdout", "-d"])
             .arg(dir)

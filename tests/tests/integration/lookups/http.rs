@@ -174,7 +174,8 @@ fn known_clients_survive_outages_and_new_ones_follow_the_policy() {
 #[ignore = "suite: system"]
 fn changes_take_effect_on_request_and_in_the_background() {
     let (mut site, system) = start("", "");
-    let (operator, cluster) = (site.client("operator"), &mut site.cluster);
+    let operator = site.client("operator");
+    let cluster = &mut site.cluster;
     let duid = Router::new(1).duid();
     system.set(&duid, 200, json!({ "prefixes": [FIRST] }));
     let mut router = Router::new(1).bound(cluster);
@@ -468,15 +469,15 @@ fn new_clients_are_looked_up_during_the_wait_after_a_restore() {
         200,
         json!({ "classes": ["guests"] }),
     );
+
     let mut known = Router::new(1).bound(cluster);
     expect_output(cluster, &["leases"], &known.prefix());
+
     for name in ["fe-a", "fe-b", "store-1"] {
         cluster.kill(name).unwrap();
     }
-    let (layout, export) = (
-        cluster.layout(),
-        cluster.layout().dir().join("state.export"),
-    );
+    let layout = cluster.layout();
+    let export = cluster.layout().dir().join("state.export");
     let mut command = Command::new(binary());
     let output = command
         .args(["store-export", "-c"])
@@ -484,9 +485,11 @@ fn new_clients_are_looked_up_during_the_wait_after_a_restore() {
         .arg(&export)
         .output();
     assert!(output.unwrap().status.success());
+
     std::fs::remove_dir_all(layout.data_dir("store-1")).unwrap();
     start_restoring(cluster, "store-1", &export);
     cluster.start("fe-a").unwrap();
+
     let mut new = Router::new(2);
     for kind in [SOLICIT, REQUEST] {
         new.repeat(cluster, kind, |router| !router.address().is_empty());
@@ -496,6 +499,7 @@ fn new_clients_are_looked_up_during_the_wait_after_a_restore() {
         !cluster.status().unwrap().held_pools.is_empty(),
         "the wait is over"
     );
+
     known.repeat(cluster, RENEW, |router| !router.address().is_empty());
     assert_eq!(system.state().requests, 2);
 }

@@ -30,7 +30,8 @@ struct Provider {
 
 impl Provider {
     fn start(lookup_keys: &str, has_accounting: bool) -> Self {
-        let (system, mut radius) = (System::start(), FreeRadius::new());
+        let system = System::start();
+        let mut radius = FreeRadius::new();
         let mut site = Site::start_with(3, |cluster| {
             system.configure(cluster, lookup_keys);
             if has_accounting {
@@ -43,10 +44,12 @@ impl Provider {
                 }
             }
         });
+
         radius.start(&mut site.cluster, "");
         system.state().accepts_all = true;
         system.state().delay = Duration::from_millis(20);
         switch_to(&mut site.cluster, &network(""));
+
         let known = Run::start(renewal_plan(&site.cluster, KNOWN, LONG)).unwrap();
         let are_bound =
             |_: &mut _| Ok((known.snapshot().leases_given >= KNOWN.into()).then_some(()));
@@ -54,6 +57,7 @@ impl Provider {
             .wait_until("the known clients", TIMEOUT, are_bound)
             .unwrap();
         system.state().requests = 0;
+
         Self {
             site,
             system,
@@ -70,7 +74,8 @@ impl Provider {
             rebinding_percent: 0,
         };
         let mut plan = Plan::relayed(servers(&self.site.cluster), LINK_ADDRESS, clients);
-        (plan.behaviour.addresses, plan.behaviour.prefixes) = (false, true);
+        plan.behaviour.addresses = false;
+        plan.behaviour.prefixes = true;
         Run::start(Plan {
             avalanche: Some(avalanche),
             duration: LONG,
@@ -84,10 +89,8 @@ impl Provider {
         let outcome = run.join().unwrap();
         expect_clean(what, &outcome);
         expect_all_committed(&mut self.site.cluster, &[&outcome]);
-        let (clients, times) = (
-            outcome.report.clients,
-            outcome.report.avalanche.as_ref().unwrap().bound_after,
-        );
+        let clients = outcome.report.clients;
+        let times = outcome.report.avalanche.as_ref().unwrap().bound_after;
         println!(
             "{what}: half of {clients} served after {} ms, all after {} ms; {:.4} requests each; peak MiB: {:?}",
             times.p50_us / 1000,
@@ -173,7 +176,8 @@ fn survive_failures(clients: u32, outage: Duration) {
         .wait_until("the accounting records", TIMEOUT + outage, is_delivered)
         .unwrap();
     assert_eq!(hook["dropped"], 0);
-    let (records, mut starts) = (radius.records(), BTreeMap::<_, BTreeSet<_>>::new());
+    let records = radius.records();
+    let mut starts = BTreeMap::<_, BTreeSet<_>>::new();
     for record in records
         .iter()
         .filter(|record| record["Acct-Status-Type"] == "Start")
@@ -230,10 +234,9 @@ fn hundred_thousand_new_subscribers() {
 fn flood_of_invented_duids() {
     let provider = Provider::start("answers_limit = 50000", false);
     let cluster = &provider.site.cluster;
-    let (relay, level) = (
-        Relay::on_loopback(&servers(cluster)).unwrap(),
-        Level::on("2001:db8:1::1"),
-    );
+    let relay = Relay::on_loopback(&servers(cluster)).unwrap();
+    let level = Level::on("2001:db8:1::1");
+
     for (round, accepts_all) in [false, false, false, true, true, true]
         .into_iter()
         .enumerate()
@@ -252,6 +255,7 @@ fn flood_of_invented_duids() {
                 );
             }
         }
+
         let lookup = admin_json(cluster, &["lookups"])[0].take();
         let [pending, answers] = ["pending", "answers"].map(|key| lookup[key].as_u64().unwrap());
         println!(
@@ -260,5 +264,6 @@ fn flood_of_invented_duids() {
         );
         assert!(pending <= 140_000 && answers <= 50_000, "{lookup}");
     }
+
     provider.finish();
 }

@@ -29,6 +29,7 @@ fn options_are_computed_in_every_scope_and_omitted_if_empty_or_invalid() {
     let metrics = add_metrics(&cluster, "fe-a");
     cluster.start_all().unwrap();
     cluster.leader().unwrap();
+
     let network = NETWORK.replacen("[[link]]", &format!("{OPTIONS}\n[[link]]"), 1);
     apply(&cluster, &network).unwrap();
     let host = [
@@ -41,9 +42,11 @@ fn options_are_computed_in_every_scope_and_omitted_if_empty_or_invalid() {
     Router::new(9).repeat(&mut cluster, SOLICIT, |router| {
         router.option(59) == Some(b"own:x")
     });
+
     let mut ask = |number, line, extra_options| {
         let mut router = Router::new(number);
-        (router.line, router.extra_options) = (line, extra_options);
+        router.line = line;
+        router.extra_options = extra_options;
         router.repeat(&mut cluster, SOLICIT, |_| true);
         [59, 17, 65000, 23].map(|code| {
             router
@@ -53,6 +56,7 @@ fn options_are_computed_in_every_scope_and_omitted_if_empty_or_invalid() {
     };
     let text = |text: &str| Some(text.to_owned());
     let vendor = r"\x00\x00\x00\t\x00\x01\x00\x05fixed";
+
     let [url, vendor_options, raw, dns] = ask(1, None, Vec::new());
     assert_eq!(
         [url, vendor_options, raw],
@@ -73,6 +77,7 @@ fn options_are_computed_in_every_scope_and_omitted_if_empty_or_invalid() {
         "{own}"
     );
     assert_eq!(ask(4, None, option(65001, "no address"))[3], None);
+
     until(&mut cluster, "the count", |_| {
         let page = http_get(metrics, "/metrics").1;
         let line = page

@@ -44,7 +44,8 @@ delegated_length = 48
 #[test]
 #[ignore = "suite: system"]
 fn freeradius_authorises_clients_and_receives_their_sessions() {
-    let (dead, mut server) = (FreeRadius::new(), FreeRadius::new());
+    let dead = FreeRadius::new();
+    let mut server = FreeRadius::new();
     let Site { cluster, .. } = &mut Site::start_with(3, |cluster| {
         let access = settings(cluster, &[&dead.access, &server.access]);
         let accounting = settings(cluster, &[&dead.accounting, &server.accounting]);

@@ -87,7 +87,8 @@ fn export_is_restored_only_by_all_nodes_together_and_only_once() {
 fn a_new_site_starts_by_itself_once_and_only_in_time() {
     let mut site = Site::init();
     // As if the profile had been copied.
-    let (marker, hidden) = (site.path("admin.first-start"), site.path("hidden"));
+    let marker = site.path("admin.first-start");
+    let hidden = site.path("hidden");
     fs::rename(&marker, &hidden).unwrap();
     site.start("store-1", &[]);
     expect_incarnation(&site, 1);

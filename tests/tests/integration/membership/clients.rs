@@ -25,7 +25,8 @@ impl Site {
             seed,
             ..Plan::relayed(self.servers.clone(), LINK_ADDRESS, clients)
         };
-        let (renewing, arriving) = (plan(rate, rate, 1), plan(6000, 10, 2));
+        let renewing = plan(rate, rate, 1);
+        let arriving = plan(6000, 10, 2);
         let behaviour = Behaviour {
             renew_after: Some(Duration::from_secs(1)),
             ..renewing.behaviour
@@ -38,6 +39,7 @@ impl Site {
             arriving,
         ]
         .map(|plan| Run::start(plan).unwrap());
+
         let wait_for_renewals = || {
             let goal = runs[0].snapshot().renewals_answered + u64::from(rate) / 2;
             until("renewals", || {
@@ -49,6 +51,7 @@ impl Site {
         wait_for_renewals();
         action(self);
         wait_for_renewals();
+
         for run in runs.iter() {
             run.finish_early();
         }
@@ -62,6 +65,7 @@ impl Site {
             report.retransmissions.values().sum::<u64>(),
             report.longest_waits.renewal_ms
         );
+
         for outcome in outcomes.iter() {
             expect_clean(what, outcome);
         }

@@ -10,7 +10,8 @@ impl Site {
     fn reboot(&mut self, days_ahead: i64) {
         self.kill("fe-a");
         self.kill("store-1");
-        let (library, clock) = (self.path("wall_clock.so"), self.path("clock"));
+        let library = self.path("wall_clock.so");
+        let clock = self.path("clock");
         build_preload(
             &library,
             include_str!("../../../src/failures/nemesis/wall_clock.c"),

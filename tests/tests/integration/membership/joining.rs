@@ -17,7 +17,8 @@ impl Site {
     pub(super) fn join_stores(&mut self) {
         let token = self.token("--role store --uses 2");
         for name in ["store-2", "store-3"] {
-            let (address, http) = (free_address(), free_address());
+            let address = free_address();
+            let http = free_address();
             self.try_run(&format!(
                 "join {token} --dir {name} --address {address} --http {http}"
             ))

@@ -20,7 +20,8 @@ const SECOND: Machine = ["store-2", "fe-b"];
 impl Site {
     fn two_machines() -> Self {
         let mut site = Self::single();
-        let (token, address) = (site.token("--role store"), free_address());
+        let token = site.token("--role store");
+        let address = free_address();
         site.try_run(&format!(
             "join {token} --dir store-2 --address {address} --http off"
         ))

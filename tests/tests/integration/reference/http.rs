@@ -64,10 +64,8 @@ fn read(file: &str) -> String {
 
 #[test]
 fn the_route_table_is_current() {
-    let (file, mark) = (
-        "docs/reference/http.md",
-        "<!-- `make reference` generates the rest of this page. -->\n",
-    );
+    let file = "docs/reference/http.md";
+    let mark = "<!-- `make reference` generates the rest of this page. -->\n";
     let mut page = read(file).split_inclusive(mark).next().unwrap().to_owned();
     page += &table(&["Route", "Admin", "Operator", "Viewer", "Description"]);
     let site = Site::start_with(1, |_| {});

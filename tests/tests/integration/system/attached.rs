@@ -101,7 +101,8 @@ fn reservation_by_mac_matches_the_first_solicit_on_both_partners() -> Result<()>
             .map(Into::into)
             .to_vec();
         let wrappers = vec![(primary, wrapper.clone()), (secondary, wrapper)];
-        let (one, two) = (Client::new(lab, "near", 1)?, Client::new(lab, "near", 2)?);
+        let one = Client::new(lab, "near", 1)?;
+        let two = Client::new(lab, "near", 2)?;
         let mut cluster = Deployment::start_with(
             lab,
             Setup {

@@ -45,21 +45,22 @@ fn full_lifecycle(test: &str, frontends: Frontends) {
     });
 }
 
+// Covers SV-312, SV-321, SV-323, SV-331, SV-341, SV-361.
 #[test]
 #[ignore = "suite: interop"]
-fn sv_312_sv_321_sv_323_sv_331_sv_341_sv_361_every_program_from_solicit_to_release() {
+fn every_program_is_served_from_solicit_to_release() {
     full_lifecycle(
-        "sv_312_sv_321_sv_323_sv_331_sv_341_sv_361_every_program_from_solicit_to_release",
+        "every_program_is_served_from_solicit_to_release",
         Frontends::One,
     );
 }
 
+// Covers SV-313, SV-321, SV-323, SV-331, SV-341, SV-361.
 #[test]
 #[ignore = "suite: interop"]
-fn sv_313_sv_321_sv_323_sv_331_sv_341_sv_361_every_program_from_solicit_to_release_through_kill_9()
-{
+fn every_program_is_served_from_solicit_to_release_through_kill_9() {
     full_lifecycle(
-        "sv_313_sv_321_sv_323_sv_331_sv_341_sv_361_every_program_from_solicit_to_release_through_kill_9",
+        "every_program_is_served_from_solicit_to_release_through_kill_9",
         Frontends::Pair,
     );
 }
@@ -74,10 +75,11 @@ fn twenty_clients(site: &mut ClientSite<'_>) -> anyhow::Result<()> {
     lifecycle::obtain(site, |_| "twenty at once")
 }
 
+// Covers SV-107, SV-313.
 #[test]
 #[ignore = "suite: interop"]
-fn sv_107_sv_313_twenty_clients_of_every_program_at_once_through_kill_9() {
-    let test = "sv_107_sv_313_twenty_clients_of_every_program_at_once_through_kill_9";
+fn twenty_clients_of_every_program_are_served_at_once_through_kill_9() {
+    let test = "twenty_clients_of_every_program_are_served_at_once_through_kill_9";
     run_case(test, Frontends::Pair, setup(), twenty_clients);
 }
 
@@ -90,28 +92,31 @@ fn infinite_leases() -> Setup {
     }
 }
 
+// Covers SV-314, SV-371.
 #[test]
 #[ignore = "suite: interop"]
-fn sv_314_sv_371_decline_of_an_address_that_another_host_uses_through_kill_9() {
-    let test = "sv_314_sv_371_decline_of_an_address_that_another_host_uses_through_kill_9";
+fn clients_decline_an_address_that_another_host_uses_through_kill_9() {
+    let test = "clients_decline_an_address_that_another_host_uses_through_kill_9";
     run_case(test, Frontends::Pair, infinite_leases(), decline);
 }
 
+// Covers SV-351.
 #[test]
 #[ignore = "suite: system"]
-fn sv_351_information_for_every_program_through_kill_9() {
+fn every_program_gets_information_through_kill_9() {
     run_case(
-        "sv_351_information_for_every_program_through_kill_9",
+        "every_program_gets_information_through_kill_9",
         Frontends::Pair,
         setup(),
         information,
     );
 }
 
+// Covers SV-103, SV-152, SV-171, SV-172.
 #[test]
 #[ignore = "suite: interop"]
-fn sv_103_sv_152_sv_171_sv_172_every_program_behind_every_relay_through_kill_9() {
-    let test = "sv_103_sv_152_sv_171_sv_172_every_program_behind_every_relay_through_kill_9";
+fn every_program_is_served_behind_every_relay_through_kill_9() {
+    let test = "every_program_is_served_behind_every_relay_through_kill_9";
     run_case(test, Frontends::Pair, setup(), through_relays);
 }
 
@@ -125,24 +130,27 @@ fn with_reconfigure() -> Setup {
     }
 }
 
+// Covers SV-401, SV-402, SV-404, SV-405, SV-406.
 #[test]
 #[ignore = "suite: interop"]
-fn sv_401_sv_402_sv_404_sv_405_sv_406_clients_renew_on_reconfigure_through_kill_9() {
-    let test = "sv_401_sv_402_sv_404_sv_405_sv_406_clients_renew_on_reconfigure_through_kill_9";
+fn clients_renew_on_reconfigure_through_kill_9() {
+    let test = "clients_renew_on_reconfigure_through_kill_9";
     run_case(test, Frontends::Pair, with_reconfigure(), reconfigure);
 }
 
+// Covers FO-104.
 #[test]
 #[ignore = "suite: system"]
-fn fo_104_renew_is_answered_by_the_partner_after_kill_9_direct_and_relayed() {
-    let test = "fo_104_renew_is_answered_by_the_partner_after_kill_9_direct_and_relayed";
+fn renew_is_answered_by_the_partner_after_kill_9_direct_and_relayed() {
+    let test = "renew_is_answered_by_the_partner_after_kill_9_direct_and_relayed";
     run_case(test, Frontends::Both, Setup::default(), failover::kill);
 }
 
+// Covers FO-104.
 #[test]
 #[ignore = "suite: interop"]
-fn fo_104_renew_is_answered_by_the_partner_when_only_the_client_network_is_cut() {
-    let test = "fo_104_renew_is_answered_by_the_partner_when_only_the_client_network_is_cut";
+fn renew_is_answered_by_the_partner_when_only_the_client_network_is_cut() {
+    let test = "renew_is_answered_by_the_partner_when_only_the_client_network_is_cut";
     run_case(
         test,
         Frontends::Both,
@@ -151,9 +159,10 @@ fn fo_104_renew_is_answered_by_the_partner_when_only_the_client_network_is_cut()
     );
 }
 
+// Covers FO-104.
 #[test]
 #[ignore = "suite: interop"]
-fn fo_104_rebind_after_an_outage_of_both_gives_the_same_leases() {
-    let test = "fo_104_rebind_after_an_outage_of_both_gives_the_same_leases";
+fn rebind_after_an_outage_of_both_gives_the_same_leases() {
+    let test = "rebind_after_an_outage_of_both_gives_the_same_leases";
     run_case(test, Frontends::Both, Setup::default(), failover::outage);
 }

@@ -1,4 +1,4 @@
-//! Sends the same messages to Leasehold and Debian's Kea and compares the responses.
+//! Sends the same messages to Leasehold and Kea 3 and compares the responses.
 //!
 //! The differences must match the verdicts, `tests/src/differential/found.md` and
 //! `docs/reference/kea-differences.md`. When adding scripts, `LEASEHOLD_SHOW_ANSWERS=1` prints all of Leasehold's
@@ -18,8 +18,7 @@ fn every_difference_to_kea_has_a_verdict() {
     let result = in_lab("every_difference_to_kea_has_a_verdict", |lab| {
         let second = Lab::build()?;
         let mut ours = Server::ours(lab)?;
-        let mut kea = Server::kea(&second).with_context(|| second.log_tails(60))?;
-        let outcomes = compare(&mut ours, &mut kea, GROUPS)?;
+        let outcomes = compare(&mut ours, &second, GROUPS)?;
         println!("{}", report::summary(&outcomes, TABLE));
         let list = report::list(&outcomes, TABLE);
         println!("{list}");

@@ -124,10 +124,11 @@ fn count_duplicates(lab: &Lab, is_disconnected: bool) -> Result<usize> {
     Ok(duplicates)
 }
 
+// Covers FO-910.
 #[test]
 #[ignore = "suite: timing"]
-fn fo_910_nobody_gets_two_leases_while_datagrams_are_lost() {
-    let test = "fo_910_nobody_gets_two_leases_while_datagrams_are_lost";
+fn nobody_gets_two_leases_while_datagrams_are_lost() {
+    let test = "nobody_gets_two_leases_while_datagrams_are_lost";
     let result = in_lab(test, |lab| {
         let duplicates = count_duplicates(lab, false)?;
         ensure!(duplicates == 0, "{duplicates} clients have two leases");
@@ -136,10 +137,11 @@ fn fo_910_nobody_gets_two_leases_while_datagrams_are_lost() {
     result.unwrap_or_else(|error| panic!("{error:?}"));
 }
 
+// Covers FO-202.
 #[test]
 #[ignore = "suite: timing"]
-fn fo_202_few_duplicate_leases_while_one_frontend_is_disconnected() {
-    let test = "fo_202_few_duplicate_leases_while_one_frontend_is_disconnected";
+fn few_duplicate_leases_while_one_frontend_is_disconnected() {
+    let test = "few_duplicate_leases_while_one_frontend_is_disconnected";
     let result = in_lab(test, |lab| {
         let duplicates = count_duplicates(lab, true)?;
         ensure!(

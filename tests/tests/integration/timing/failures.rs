@@ -64,11 +64,12 @@ fn other_than(nodes: &[Node]) -> Result<Node> {
         .context("no other store node")
 }
 
+// Covers FO-107.
 #[test]
 #[ignore = "suite: timing"]
-fn fo_107_kill_9_of_the_serving_frontend() {
+fn service_survives_kill_9_of_the_serving_frontend() {
     let failure = failure(
-        "fo_107_kill_9_of_the_serving_frontend",
+        "service_survives_kill_9_of_the_serving_frontend",
         "frontend, kill -9",
         2,
         2,
@@ -93,11 +94,12 @@ fn takeover_time(site: &Site<'_>, since: Duration) -> Result<String> {
     ))
 }
 
+// Covers FO-913.
 #[test]
 #[ignore = "suite: timing"]
-fn fo_913_clean_restart_of_the_serving_frontend() {
+fn service_survives_a_clean_restart_of_the_serving_frontend() {
     let failure = failure(
-        "fo_913_clean_restart_of_the_serving_frontend",
+        "service_survives_a_clean_restart_of_the_serving_frontend",
         "frontend, clean restart",
         3,
         3,
@@ -112,11 +114,12 @@ fn fo_913_clean_restart_of_the_serving_frontend() {
     });
 }
 
+// Covers FO-107.
 #[test]
 #[ignore = "suite: timing"]
-fn fo_107_crash_loop_of_the_serving_frontend() {
+fn service_survives_a_crash_loop_of_the_serving_frontend() {
     let failure = failure(
-        "fo_107_crash_loop_of_the_serving_frontend",
+        "service_survives_a_crash_loop_of_the_serving_frontend",
         "frontend, crash loop",
         5,
         5,
@@ -139,11 +142,12 @@ fn fo_107_crash_loop_of_the_serving_frontend() {
     });
 }
 
+// Covers FO-107.
 #[test]
 #[ignore = "suite: timing"]
-fn fo_107_power_cut_of_the_serving_frontend() {
+fn service_survives_a_power_cut_of_the_serving_frontend() {
     let failure = failure(
-        "fo_107_power_cut_of_the_serving_frontend",
+        "service_survives_a_power_cut_of_the_serving_frontend",
         "frontend, power cut",
         10,
         10,
@@ -161,10 +165,11 @@ fn fo_107_power_cut_of_the_serving_frontend() {
     });
 }
 
+// Covers FO-104.
 #[test]
 #[ignore = "suite: timing"]
-fn fo_104_the_serving_frontend_loses_the_carrier_of_its_client_network() {
-    let test = "fo_104_the_serving_frontend_loses_the_carrier_of_its_client_network";
+fn service_survives_loss_of_carrier_at_the_serving_frontend() {
+    let test = "service_survives_loss_of_carrier_at_the_serving_frontend";
     run(
         &failure(test, "client network of a frontend, no carrier", 10, 10),
         |site| {
@@ -178,10 +183,11 @@ fn fo_104_the_serving_frontend_loses_the_carrier_of_its_client_network() {
     );
 }
 
+// Covers FO-104.
 #[test]
 #[ignore = "suite: timing"]
-fn fo_104_the_client_network_of_the_serving_frontend_is_cut_silently() {
-    let test = "fo_104_the_client_network_of_the_serving_frontend_is_cut_silently";
+fn service_survives_a_silent_cut_of_the_serving_frontends_client_network() {
+    let test = "service_survives_a_silent_cut_of_the_serving_frontends_client_network";
     run(
         &failure(test, "client network of a frontend, silent cut", 10, 10),
         |site| {
@@ -195,10 +201,11 @@ fn fo_104_the_client_network_of_the_serving_frontend_is_cut_silently() {
     );
 }
 
+// Covers FO-905.
 #[test]
 #[ignore = "suite: timing"]
-fn fo_905_a_frontend_stopped_past_its_autonomy_promises_nothing_when_it_wakes() {
-    let test = "fo_905_a_frontend_stopped_past_its_autonomy_promises_nothing_when_it_wakes";
+fn a_frontend_stopped_past_its_autonomy_promises_nothing_when_it_wakes() {
+    let test = "a_frontend_stopped_past_its_autonomy_promises_nothing_when_it_wakes";
     let failure = failure(
         test,
         "frontend, SIGSTOP past autonomy (6 s), SIGCONT",
@@ -259,10 +266,11 @@ fn ranges_of(site: &Site<'_>, frontend: &str) -> Result<Vec<(Ipv6Addr, Ipv6Addr)
         .collect()
 }
 
+// Covers FO-904.
 #[test]
 #[ignore = "suite: timing"]
-fn fo_904_the_serving_frontend_is_disconnected_from_the_store() {
-    let test = "fo_904_the_serving_frontend_is_disconnected_from_the_store";
+fn service_continues_with_the_serving_frontend_disconnected_from_the_store() {
+    let test = "service_continues_with_the_serving_frontend_disconnected_from_the_store";
     run(
         &failure(test, "one frontend disconnected from the store", 5, 6),
         |site| {
@@ -275,10 +283,11 @@ fn fo_904_the_serving_frontend_is_disconnected_from_the_store() {
     );
 }
 
+// Covers FO-904.
 #[test]
 #[ignore = "suite: timing"]
-fn fo_904_both_frontends_are_disconnected_from_the_store() {
-    let test = "fo_904_both_frontends_are_disconnected_from_the_store";
+fn service_continues_with_both_frontends_disconnected_from_the_store() {
+    let test = "service_continues_with_both_frontends_disconnected_from_the_store";
     run(
         &failure(test, "both frontends disconnected from the store", 2, 6),
         |site| {
@@ -304,10 +313,11 @@ fn new_leases_during(site: &Site<'_>, duration: Duration) -> Result<String> {
     Ok(format!("{count} new leases meanwhile"))
 }
 
+// Covers FO-108.
 #[test]
 #[ignore = "suite: timing"]
-fn fo_108_a_mixed_partition_splits_frontends_store_and_clients() {
-    let test = "fo_108_a_mixed_partition_splits_frontends_store_and_clients";
+fn service_survives_a_partition_of_frontends_store_and_clients() {
+    let test = "service_survives_a_partition_of_frontends_store_and_clients";
     run(
         &failure(
             test,
@@ -368,12 +378,13 @@ fn link_local(lab: &Lab, node: Node) -> Result<Ipv6Addr> {
         .parse()?)
 }
 
+// Covers FO-212.
 #[test]
 #[ignore = "suite: timing"]
-fn fo_212_kill_9_of_the_store_leader() {
+fn service_survives_kill_9_of_the_store_leader() {
     run(
         &failure(
-            "fo_212_kill_9_of_the_store_leader",
+            "service_survives_kill_9_of_the_store_leader",
             "store leader, kill -9",
             2,
             6,
@@ -389,10 +400,11 @@ fn fo_212_kill_9_of_the_store_leader() {
     );
 }
 
+// Covers FO-905.
 #[test]
 #[ignore = "suite: timing"]
-fn fo_905_a_deposed_store_leader_answers_nothing_stale_when_it_wakes() {
-    let test = "fo_905_a_deposed_store_leader_answers_nothing_stale_when_it_wakes";
+fn a_deposed_store_leader_answers_nothing_stale_when_it_wakes() {
+    let test = "a_deposed_store_leader_answers_nothing_stale_when_it_wakes";
     run(
         &failure(
             test,
@@ -434,10 +446,11 @@ fn ensure_all_reported(
     }
 }
 
+// Covers FO-911.
 #[test]
 #[ignore = "suite: timing"]
-fn fo_911_the_store_loses_its_quorum_and_gets_it_back() {
-    let test = "fo_911_the_store_loses_its_quorum_and_gets_it_back";
+fn service_continues_while_the_store_loses_and_regains_its_quorum() {
+    let test = "service_continues_while_the_store_loses_and_regains_its_quorum";
     run(
         &failure(test, "store, quorum lost and regained", 2, 6),
         |site| {
@@ -458,12 +471,13 @@ fn fo_911_the_store_loses_its_quorum_and_gets_it_back() {
     );
 }
 
+// Covers FO-214.
 #[test]
 #[ignore = "suite: timing"]
-fn fo_214_the_whole_site_loses_power() {
+fn leases_survive_a_power_cut_of_the_whole_site() {
     run(
         &failure(
-            "fo_214_the_whole_site_loses_power",
+            "leases_survive_a_power_cut_of_the_whole_site",
             "whole site, kill -9 of all at once",
             20,
             20,
@@ -488,12 +502,13 @@ fn fo_214_the_whole_site_loses_power() {
     );
 }
 
+// Covers FO-912.
 #[test]
 #[ignore = "suite: timing"]
-fn fo_912_five_percent_of_all_packets_are_lost() {
+fn service_continues_with_five_percent_packet_loss() {
     run(
         &failure(
-            "fo_912_five_percent_of_all_packets_are_lost",
+            "service_continues_with_five_percent_packet_loss",
             "5 % packet loss on all links",
             25,
             10,
@@ -517,10 +532,12 @@ fn fo_912_five_percent_of_all_packets_are_lost() {
     );
 }
 
+// Covers FO-913.
 #[test]
 #[ignore = "suite: timing"]
-fn fo_913_the_disk_of_one_store_node_is_full() {
-    let (test, victim) = ("fo_913_the_disk_of_one_store_node_is_full", Node::Store(3));
+fn service_survives_a_full_disk_on_one_store_node() {
+    let test = "service_survives_a_full_disk_on_one_store_node";
+    let victim = Node::Store(3);
     let disks = RefCell::new(None);
     let small = |lab: &Lab| {
         let mounted = Disks::mount(&[Deployment::data_dir(lab, victim)?])?;
@@ -531,10 +548,8 @@ fn fo_913_the_disk_of_one_store_node_is_full() {
     };
     let inject = |site: &mut Site<'_>| {
         let disks = disks.borrow();
-        let (disks, dir) = (
-            disks.as_ref().context("no disk")?,
-            Deployment::data_dir(site.lab, victim)?,
-        );
+        let disks = disks.as_ref().context("no disk")?;
+        let dir = Deployment::data_dir(site.lab, victim)?;
         disks.fill(&dir)?;
         let output = wait_until("the node to end", TIMEOUT, || site.cluster.try_reap(victim))?;
         ensure!(output.contains("disk full"), "it ended with:\n{output}");
@@ -548,10 +563,11 @@ fn fo_913_the_disk_of_one_store_node_is_full() {
     run_failure(&failure, small, inject).unwrap_or_else(|error| panic!("{error:?}"));
 }
 
+// Covers FO-214.
 #[test]
 #[ignore = "suite: timing"]
-fn fo_214_the_last_record_of_a_store_nodes_log_is_torn() {
-    let test = "fo_214_the_last_record_of_a_store_nodes_log_is_torn";
+fn service_survives_a_torn_last_record_in_a_store_nodes_log() {
+    let test = "service_survives_a_torn_last_record_in_a_store_nodes_log";
     run(
         &failure(
             test,
@@ -605,12 +621,13 @@ fn tear(dir: &Path) -> Result<u64> {
     Ok(TORN)
 }
 
+// Covers FO-906.
 #[test]
 #[ignore = "suite: timing"]
-fn fo_906_the_wall_clock_of_one_store_node_is_a_day_ahead() {
+fn service_continues_with_one_store_nodes_wall_clock_a_day_ahead() {
     let victim = Node::Store(3);
     let failure = failure(
-        "fo_906_the_wall_clock_of_one_store_node_is_a_day_ahead",
+        "service_continues_with_one_store_nodes_wall_clock_a_day_ahead",
         "store node, wall clock a day ahead, gains and loses leadership",
         2,
         6,

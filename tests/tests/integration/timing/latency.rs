@@ -48,9 +48,10 @@ impl Kind {
 /// Kind, start and end.
 type Window = (Kind, Duration, Duration);
 
+// Covers FO-106.
 #[test]
 #[ignore = "suite: timing"]
-fn fo_106_replies_with_the_store_stopped_and_slow() {
+fn replies_continue_while_the_store_is_stopped_or_slow() {
     let number = |name: &str, default: u64| {
         std::env::var(name)
             .ok()
@@ -59,42 +60,45 @@ fn fo_106_replies_with_the_store_stopped_and_slow() {
     };
     let rounds = number("LATENCY_ROUNDS", 3);
     let window = Duration::from_secs(number("LATENCY_WINDOW_SECS", 10));
-    let result = in_lab("fo_106_replies_with_the_store_stopped_and_slow", |lab| {
-        let proxy = SlowStore::start(lab)?;
-        // With these lifetimes no real client renews during a run, so nothing disturbs the measurement.
-        let setup = Setup {
-            preferred_secs: 3600,
-            valid_secs: 7200,
-            ..setup()
-        };
-        let max_duration =
-            (window * 4 + SETTLING * 2) * u32::try_from(rounds)? + Duration::from_secs(60);
-        let workload = Workload {
-            renewing_clients: 400,
-            new_clients_per_second: 100,
-            max_duration,
-        };
-        let mut site = Site::start(lab, setup, workload)?;
-        site.wait_steady()?;
-        let mut windows = Vec::new();
-        for _ in 0..rounds {
-            round(&mut site, &proxy, window, &mut windows)?;
-        }
-        for outcome in site.stop_loads()? {
-            ensure!(outcome.report.passed, "wrong answers: {}", outcome.report);
-        }
-        ensure!(
-            site.stop_capture()? == 0,
-            "frames were missed, so the result is inconclusive"
-        );
-        for (wait_kind, what) in [
-            (WaitKind::Renewal, "Renew"),
-            (WaitKind::Offered, "Request of a new client"),
-        ] {
-            report(&site, &windows, wait_kind, what)?;
-        }
-        Ok(())
-    });
+    let result = in_lab(
+        "replies_continue_while_the_store_is_stopped_or_slow",
+        |lab| {
+            let proxy = SlowStore::start(lab)?;
+            // With these lifetimes no real client renews during a run, so nothing disturbs the measurement.
+            let setup = Setup {
+                preferred_secs: 3600,
+                valid_secs: 7200,
+                ..setup()
+            };
+            let max_duration =
+                (window * 4 + SETTLING * 2) * u32::try_from(rounds)? + Duration::from_secs(60);
+            let workload = Workload {
+                renewing_clients: 400,
+                new_clients_per_second: 100,
+                max_duration,
+            };
+            let mut site = Site::start(lab, setup, workload)?;
+            site.wait_steady()?;
+            let mut windows = Vec::new();
+            for _ in 0..rounds {
+                round(&mut site, &proxy, window, &mut windows)?;
+            }
+            for outcome in site.stop_loads()? {
+                ensure!(outcome.report.passed, "wrong answers: {}", outcome.report);
+            }
+            ensure!(
+                site.stop_capture()? == 0,
+                "frames were missed, so the result is inconclusive"
+            );
+            for (wait_kind, what) in [
+                (WaitKind::Renewal, "Renew"),
+                (WaitKind::Offered, "Request of a new client"),
+            ] {
+                report(&site, &windows, wait_kind, what)?;
+            }
+            Ok(())
+        },
+    );
     result.unwrap_or_else(|error| panic!("{error:?}"));
 }
 
@@ -143,6 +147,7 @@ fn report(site: &Site<'_>, windows: &[Window], wait_kind: WaitKind, what: &str) 
             .filter(|wait| wait.kind == wait_kind)
             .collect()
     });
+
     let mut kinds: BTreeMap<Kind, Vec<(Duration, Duration)>> = BTreeMap::new();
     let mut counts: BTreeMap<Kind, usize> = BTreeMap::new();
     for (kind, started, ended) in windows {
@@ -164,6 +169,7 @@ fn report(site: &Site<'_>, windows: &[Window], wait_kind: WaitKind, what: &str) 
         kinds.entry(*kind).or_default().push((p50, p99));
         *counts.entry(*kind).or_default() += latencies.len();
     }
+
     let median = |values: Vec<Duration>| {
         let mut sorted = values;
         sorted.sort();
@@ -179,11 +185,13 @@ fn report(site: &Site<'_>, windows: &[Window], wait_kind: WaitKind, what: &str) 
         let (p50, p99): (Vec<_>, Vec<_>) = windows.into_iter().unzip();
         (median(p50), median(p99))
     };
+
     let (baseline50, baseline99) = medians(Kind::Undisturbed);
     println!("{what}, medians of the windows of each kind:");
     for (kind, count) in &counts {
         let (p50, p99) = medians(*kind);
-        let (ratio50, ratio99) = (p50 / baseline50, p99 / baseline99);
+        let ratio50 = p50 / baseline50;
+        let ratio99 = p99 / baseline99;
         let goal = match kind {
             Kind::StoreStopped | Kind::SlowStore if ratio50.max(ratio99) <= GOAL => ", within 25 %",
             Kind::StoreStopped | Kind::SlowStore => ", NOT within 25 %",
@@ -200,5 +208,6 @@ fn report(site: &Site<'_>, windows: &[Window], wait_kind: WaitKind, what: &str) 
             each.join(" ")
         );
     }
+
     Ok(())
 }

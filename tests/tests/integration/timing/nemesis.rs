@@ -21,10 +21,11 @@ fn env_number(variable: &str) -> Option<u64> {
     )
 }
 
+// Covers FO-108.
 #[test]
 #[ignore = "suite: random"]
-fn fo_108_no_lease_is_lost_or_duplicated_under_random_faults() {
-    let test = "fo_108_no_lease_is_lost_or_duplicated_under_random_faults";
+fn no_lease_is_lost_or_duplicated_under_random_faults() {
+    let test = "no_lease_is_lost_or_duplicated_under_random_faults";
     let until = Instant::now()
         + Duration::from_secs(env_number("LEASEHOLD_NEMESIS_SECS").unwrap_or(DEFAULT_SECS));
     let since = SystemTime::now()

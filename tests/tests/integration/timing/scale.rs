@@ -106,7 +106,8 @@ fn wait_spread(cluster: &mut LocalCluster, frontends: &[&str], links: usize) {
                     *memberships.entry(&r.primary).or_default() += 1;
                     *memberships.entry(&r.secondary).or_default() += 1;
                 }
-                let (least, most) = (primaries.values().min(), primaries.values().max());
+                let least = primaries.values().min();
+                let most = primaries.values().max();
                 if status.relationships.is_empty()
                     || primaries.len() != expected.len()
                     || most > least.map(|n| n + 1).as_ref()
@@ -266,9 +267,10 @@ fn drain(cluster: &LocalCluster, action: &str, frontend: &str) {
     );
 }
 
+// Covers FO-901.
 #[test]
 #[ignore = "suite: timing"]
-fn fo_901_five_frontends_on_one_link_carry_a_share_each() {
+fn five_frontends_on_one_link_carry_a_share_each() {
     let (mut cluster, _dir) = start(&FIVE, &[], &auto_network(&[1], &FIVE));
     wait_spread(&mut cluster, &FIVE, 1);
     let run = Run::start(renewing(&cluster, 1, 300, Duration::from_secs(6))).unwrap();
@@ -287,9 +289,10 @@ fn fo_901_five_frontends_on_one_link_carry_a_share_each() {
     expect_all_committed(&mut cluster, &[&outcome]);
 }
 
+// Covers FO-901.
 #[test]
 #[ignore = "suite: timing"]
-fn fo_901_five_frontends_on_five_links_carry_a_share_each() {
+fn five_frontends_on_five_links_carry_a_share_each() {
     let link_ids = [1, 2, 3, 4, 5];
     let (mut cluster, _dir) = start(&FIVE, &[], &auto_network(&link_ids, &FIVE));
     wait_spread(&mut cluster, &FIVE, link_ids.len());
@@ -315,9 +318,10 @@ fn fo_901_five_frontends_on_five_links_carry_a_share_each() {
     expect_all_committed(&mut cluster, &outcomes);
 }
 
+// Covers FO-913.
 #[test]
 #[ignore = "suite: timing"]
-fn fo_913_a_fifth_frontend_is_added_and_another_drained_without_a_lost_renewal() {
+fn a_fifth_frontend_is_added_and_another_drained_without_a_lost_renewal() {
     let (mut cluster, _dir) = start(&FIVE, &["fe-5"], &auto_network(&[1], &FIVE[..4]));
     wait_spread(&mut cluster, &FIVE[..4], 1);
     let run = Run::start(renewing(&cluster, 1, 300, Duration::from_secs(300))).unwrap();
@@ -383,9 +387,10 @@ fn fo_913_a_fifth_frontend_is_added_and_another_drained_without_a_lost_renewal()
 }
 
 /// Three primaries, each on its own link, share `standby` as their secondary.
+// Covers FO-103, FO-203.
 #[test]
 #[ignore = "suite: timing"]
-fn fo_103_fo_203_shared_standby_takes_over_only_from_the_dead_primary() {
+fn shared_standby_takes_over_only_from_the_dead_primary() {
     let frontends = ["fe-1", "fe-2", "fe-3", "standby"];
     let link_ids = [1, 2, 3];
     let mut network = links(&link_ids);

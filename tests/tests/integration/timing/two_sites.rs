@@ -74,10 +74,11 @@ fn lose_site(lab: &Lab, site: (u8, Side), other: Side) -> Result<()> {
     cluster.wait_serving(&[other])
 }
 
+// Covers FO-202.
 #[test]
 #[ignore = "suite: timing"]
-fn fo_202_either_of_two_sites_can_be_lost_if_a_third_place_has_a_store_node() {
-    let test = "fo_202_either_of_two_sites_can_be_lost_if_a_third_place_has_a_store_node";
+fn either_of_two_sites_can_be_lost_if_a_third_place_has_a_store_node() {
+    let test = "either_of_two_sites_can_be_lost_if_a_third_place_has_a_store_node";
     for (site, other) in [((1, Side::A), Side::B), ((2, Side::B), Side::A)] {
         in_lab(test, |lab| lose_site(lab, site, other))
             .unwrap_or_else(|error| panic!("{site:?}: {error:?}"));

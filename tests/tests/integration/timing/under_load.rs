@@ -15,25 +15,32 @@ const RENEWING_CLIENTS: u64 = 500;
 /// The longest time that a client may wait if one frontend fails.
 const LONGEST_WAIT_MS: u64 = 20_000;
 
+// Covers FO-205.
 #[test]
 #[ignore = "suite: timing"]
-fn fo_205_load_through_kill_and_cut() {
-    let killed = in_lab("fo_205_load_through_kill_and_cut (kill -9)", |lab| {
-        run_under_load(lab, "kill -9 of the serving frontend", |server| {
-            let side = server.active_side()?;
-            server.kill_node(Node::Frontend(side))
-        })
-    });
+fn load_is_served_while_a_frontend_is_killed_or_cut_off() {
+    let killed = in_lab(
+        "load_is_served_while_a_frontend_is_killed_or_cut_off (kill -9)",
+        |lab| {
+            run_under_load(lab, "kill -9 of the serving frontend", |server| {
+                let side = server.active_side()?;
+                server.kill_node(Node::Frontend(side))
+            })
+        },
+    );
     killed.unwrap_or_else(|error| panic!("{error:?}"));
-    let cut = in_lab("fo_205_load_through_kill_and_cut (cut)", |lab| {
-        run_under_load(lab, "serving frontend fully partitioned", |server| {
-            let node = Node::Frontend(server.active_side()?);
-            lab.firewall(
-                node,
-                "add rule inet lab in drop\nadd rule inet lab out drop\n",
-            )
-        })
-    });
+    let cut = in_lab(
+        "load_is_served_while_a_frontend_is_killed_or_cut_off (cut)",
+        |lab| {
+            run_under_load(lab, "serving frontend fully partitioned", |server| {
+                let node = Node::Frontend(server.active_side()?);
+                lab.firewall(
+                    node,
+                    "add rule inet lab in drop\nadd rule inet lab out drop\n",
+                )
+            })
+        },
+    );
     cut.unwrap_or_else(|error| panic!("{error:?}"));
 }
 
@@ -49,11 +56,9 @@ fn run_under_load(
     };
     let mut server = Deployment::start_with(lab, setup)?;
     let seconds = LOAD_DURATION.as_secs();
-    let (duration, clients, arrivals) = (
-        format!("{seconds}s"),
-        RENEWING_CLIENTS.to_string(),
-        (100 * seconds).to_string(),
-    );
+    let duration = format!("{seconds}s");
+    let clients = RENEWING_CLIENTS.to_string();
+    let arrivals = (100 * seconds).to_string();
     let common = ["--duration", &duration];
     let pace = [
         "--renew-interval",
@@ -102,7 +107,8 @@ fn run_under_load(
         let pending = each(&format!("/longest_waits/unanswered_{what}_ms"))?;
         Ok(finished.into_iter().chain(pending).max().unwrap_or(0))
     };
-    let (renewal, new_lease) = (longest("renewal")?, longest("new_lease")?);
+    let renewal = longest("renewal")?;
+    let new_lease = longest("new_lease")?;
     println!(
         "{what}: {} new leases, {} renewals; longest wait for a Renew {renewal} ms, for a new client {new_lease} ms",
         each("/leases_given")?.iter().sum::<u64>(),

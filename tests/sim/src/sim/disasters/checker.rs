@@ -30,7 +30,8 @@ impl World {
 
     /// Runs just before the store loses its data.
     pub(super) fn record_unreported(&mut self) {
-        let (machine, unreported) = (&self.store.reference, &mut self.disasters.unreported);
+        let machine = &self.store.reference;
+        let unreported = &mut self.disasters.unreported;
         for prefix in self.last_clients.keys() {
             match machine.lease(*prefix) {
                 Some(lease) if lease.state == LeaseState::Expired => {

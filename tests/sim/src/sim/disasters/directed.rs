@@ -105,7 +105,8 @@ impl Plan {
         for client in &mut plan.clients {
             client.churn_percent = 30;
         }
-        let (cut_at, at) = (secs(5 + seed % 20), secs(450));
+        let cut_at = secs(5 + seed % 20);
+        let at = secs(450);
         plan.faults_for = at + secs(100);
         plan.during(cut_at, at + ms(1), cut(0, true, true));
         // Otherwise it would fill its ranges with leases that its partner adopts, and that remain correct.

@@ -81,7 +81,8 @@ impl World {
 
     /// The store sends a Welcome.
     pub(in crate::sim) fn record_admission(&mut self, slot: usize) {
-        let (was_misled, before) = (self.is_misled(slot), self.fronts[slot].answered.history);
+        let was_misled = self.is_misled(slot);
+        let before = self.fronts[slot].answered.history;
         let disasters = &mut self.disasters;
 
         // A restore can know that this handover proves nothing only if the loss was noticed, and that has not been lost too.
@@ -124,7 +125,8 @@ impl World {
 
     /// Whether a process's session stems from such an admission, and it has not read of the loss.
     pub(in crate::sim) fn is_misled(&self, slot: usize) -> bool {
-        let (front, exceptions) = (&self.fronts[slot], &self.disasters.exceptions);
+        let front = &self.fronts[slot];
+        let exceptions = &self.disasters.exceptions;
         let history = front.answered.history;
         let is_in_successor = exceptions
             .successors

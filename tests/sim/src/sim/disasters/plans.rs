@@ -65,8 +65,8 @@ impl Plan {
         for client in &mut plan.clients {
             client.churn_percent = 40;
         }
-        (plan.operator, plan.fault_gap) =
-            (Operator::Careful, rng.random_range(secs(60)..secs(300)));
+        plan.operator = Operator::Careful;
+        plan.fault_gap = rng.random_range(secs(60)..secs(300));
         for _ in 0..rng.random_range(0..30) {
             let at = rng.random_range(0..plan.faults_for);
             plan.during(
@@ -83,11 +83,13 @@ impl Plan {
     #[must_use]
     pub fn frontends_survive(seed: u64) -> Self {
         use Flavour::{Alone, Auto, Balanced, CommitWait, Large, Pairs, Roomy, Shared, Three};
+
         let mut rng = SmallRng::seed_from_u64(seed ^ STREAM);
         let flavours = [
             Alone, Auto, Balanced, CommitWait, Large, Pairs, Roomy, Shared, Three,
         ];
         let mut plan = Self::quiet(seed, flavours[rng.random_range(0..flavours.len())]);
+
         for client in plan.clients.iter_mut().step_by(2) {
             client.churn_percent = 40;
         }
@@ -96,18 +98,22 @@ impl Plan {
             ..plan.clients[0].clone()
         };
         plan.clients.extend([newcomer.clone(), newcomer]);
+
         // Hosts are edited until this time.
         plan.faults_for = secs(200);
         plan = plan.with_services().with_hosts();
         plan.faults_for = secs(400);
         plan.send_stall_probability = 0.0;
         plan.expect_disasters(secs(8));
-        (plan.disasters.spares_frontends, plan.disasters.newcomers) = (true, 2);
+        plan.disasters.spares_frontends = true;
+        plan.disasters.newcomers = 2;
         plan.all_can_be_served = false;
+
         plan.script.push((secs(150), Step::Autonomy { secs: 300 }));
         for at in [secs(220), rng.random_range(secs(230)..secs(380))] {
             plan.draw_disaster(at - rng.random_range(secs(20)..secs(200)), at, &mut rng);
         }
+
         plan
     }
 

@@ -167,11 +167,14 @@ impl World {
                 age_ms: 0,
             }
         });
+
         let machine = data.map(Image::machine);
         let mut survey = Survey::default();
         for member in &members {
-            let (mut node, is_first) = (Node::default(), survey.nodes.is_empty());
-            (node.info.name, node.info.cluster) = (member.name.clone(), CLUSTER.to_owned());
+            let mut node = Node::default();
+            let is_first = survey.nodes.is_empty();
+            node.info.name = member.name.clone();
+            node.info.cluster = CLUSTER.to_owned();
             node.info.hellos = hellos.clone().collect();
             if (is_running || is_first)
                 && let Some(machine) = &machine
@@ -181,6 +184,7 @@ impl World {
             }
             survey.nodes.push(node);
         }
+
         survey
     }
 
@@ -194,7 +198,8 @@ impl World {
             cluster_time_ms: machine.time().as_millis(),
             ..Default::default()
         };
-        let (name, age) = (format!("{:?}", image.position), Some(self.age_of(image)));
+        let name = format!("{:?}", image.position);
+        let age = Some(self.age_of(image));
         Source::new(name, is_backup, header, age, machine.rows().collect())
             .expect("a machine wrote these rows")
     }
@@ -225,7 +230,8 @@ fn incarnation_of(machine: &Machine) -> u32 {
 
 /// Fills in what a node with this state reports to `recover`.
 fn describe(node: &mut Node, machine: &Machine, raft_id: u64, is_leader: bool) {
-    let (cluster_id, index) = (machine.cluster_id().0, machine.applied().0);
+    let cluster_id = machine.cluster_id().0;
+    let index = machine.applied().0;
     let incarnation = incarnation_of(machine);
     node.info.state = Some(v1::NodeState {
         raft_id,

@@ -112,11 +112,14 @@ impl World {
             new.confirmation,
             new.host
         );
+
         let old = self.hosts.committed.get(&new.prefix).map(|(old, _)| old);
         if old.is_some_and(|old| (&old.host, &old.access) == (&new.host, &new.access)) {
             return;
         }
-        let (machine, counts) = (&self.store.reference, &mut self.counts);
+
+        let machine = &self.store.reference;
+        let counts = &mut self.counts;
         match old.map(|old| (&old.access, &new.access)) {
             None => {
                 counts.reservations += 1;
@@ -150,6 +153,7 @@ impl World {
             Some((Access::Paused(_), Access::Only(_))) => counts.ports_handed_over += 1,
             Some(_) => {}
         }
+
         self.hosts
             .committed
             .insert(new.prefix, (Arc::clone(new), self.now));
@@ -205,7 +209,8 @@ impl World {
 
     /// Whether a client matching the host holds its fixed lease. `None` if no client is expected to.
     fn is_served(&self, reservation: &Reservation, key: &HostKey) -> Option<bool> {
-        let (machine, prefix) = (&self.store.reference, reservation.prefix);
+        let machine = &self.store.reference;
+        let prefix = reservation.prefix;
         // R11: an unconfirmed reservation is not offered during the wait after a restore. That wait outlasts the run if
         // a reservation had the default autonomy of four hours or a day, because its link had no pool.
         let outlasts_run =
@@ -213,6 +218,7 @@ impl World {
         if !reservation.confirmation.is_confirmed() && outlasts_run {
             return None;
         }
+
         let is_other_host = |c| {
             machine
                 .reservations_above(None)
@@ -234,6 +240,7 @@ impl World {
         {
             return Some(true);
         }
+
         // The port's previous client may now match another host and hold a lease that is still valid or only recently
         // expired.
         let is_taken = reservation.lease.as_ref().is_some_and(|lease| {

@@ -42,7 +42,8 @@ impl KnownReservations {
 impl World {
     /// Records the reservation events in a message that a frontend has read.
     pub(in crate::sim) fn record_reservations(&mut self, slot: usize, message: &FromStore) {
-        let (now, known) = (self.now, self.hosts.known.entry(slot).or_default());
+        let now = self.now;
+        let known = self.hosts.known.entry(slot).or_default();
         match message {
             FromStore::Welcome(welcome) if !welcome.resumed => {
                 known.unconfirmed = known.current.keys().copied().collect();

@@ -69,7 +69,9 @@ impl World {
             self.kill_node(node);
             self.install_rows(node, &image.rows);
             let state = &mut self.store.nodes[node];
-            (state.up, state.disk_lost, state.log_len) = (true, false, image.log.len());
+            state.up = true;
+            state.disk_lost = false;
+            state.log_len = image.log.len();
             state.is_voter = true;
         }
         self.forgotten_at.clear();

@@ -185,10 +185,8 @@ impl Settings {
 
     /// R11: each pool has its own wait.
     fn restore(&self, roomy_wait: Nanos) -> Bounds {
-        let (wait, unserved) = (
-            self.outage + self.scarce.restore_wait(),
-            self.outage + roomy_wait,
-        );
+        let wait = self.outage + self.scarce.restore_wait();
+        let unserved = self.outage + roomy_wait;
         // R9: both partners answer for a pool that was empty, and the unused lease is released at T1.
         let wait = wait
             + if self.has_partner {

@@ -134,12 +134,14 @@ impl World {
         let Some(plan) = self.plan.waiting.clone() else {
             return;
         };
+
         for prefix in &plan.scarce_addresses {
             self.measure_address(*prefix);
         }
         for client in 0..self.clients.len() {
             self.measure_client(client);
         }
+
         let Waiting {
             longest, closed, ..
         } = self.waiting;
@@ -160,8 +162,10 @@ impl World {
                 plan.bounds.closed
             ));
         }
+
         if !exceeded.is_empty() {
-            let (kind, settings) = (plan.kind, plan.settings);
+            let kind = plan.kind;
+            let settings = plan.settings;
             self.fail_as(
                 Kind::Stability,
                 format!(
@@ -170,6 +174,7 @@ impl World {
                 ),
             );
         }
+
         self.waits = WaitTable::of_run(plan.kind, longest.all(), limits, closed);
     }
 }

@@ -190,7 +190,8 @@ impl Plan {
         // One range is enough for all clients, so no reserve runs out.
         roomy.range_bits = Some(6);
 
-        let (first, length) = (bound(&scarce.first), scarce.length_bits);
+        let first = bound(&scarce.first);
+        let length = scarce.length_bits;
         let start_of = |slot: u32| first + (u128::from(slot) << (128 - length));
         scarce.last = start_of(ADDRESSES - 1).to_be_bytes().to_vec();
         (0..ADDRESSES)

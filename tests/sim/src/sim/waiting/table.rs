@@ -60,7 +60,8 @@ impl fmt::Display for WaitTable {
             let cell = |(wait, limit): (Nanos, Nanos)| {
                 format!("{} s ({})", wait / secs(1), limit / secs(1))
             };
-            let (name, [unused, ended, unserved]) = (format!("{kind:?}"), row.longest.map(cell));
+            let name = format!("{kind:?}");
+            let [unused, ended, unserved] = row.longest.map(cell);
             writeln!(
                 f,
                 "  {name:<24}{unused:>17}{ended:>17}{unserved:>17}{:>18}",

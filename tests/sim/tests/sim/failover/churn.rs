@@ -48,9 +48,10 @@ fn resident_mib() -> u64 {
     (pages * 4096) >> 20
 }
 
+// Covers SEC-02.
 #[test]
 #[ignore = "suite: simulation"]
-fn sec_02_record_counts_stay_bounded_under_client_churn() {
+fn record_counts_stay_bounded_under_client_churn() {
     let requested: Option<u32> = std::env::var("LEASEHOLD_PASSING")
         .ok()
         .map(|n| n.parse().expect("a number"));
@@ -97,8 +98,9 @@ fn sec_02_record_counts_stay_bounded_under_client_churn() {
     }
 }
 
+// Covers R7.
 #[test]
-fn r7_unreported_lease_is_adopted_after_free_leases_were_deleted() {
+fn unreported_lease_is_adopted_after_free_leases_were_deleted() {
     let mut wire = network(1, 0);
     wire.pools[0].last[8..].fill(0xff);
     wire.pools[0].free_leases_kept = Some(2);

@@ -66,8 +66,9 @@ fn fixed_lease(pair: &Pair) -> Arc<Lease> {
     pair.machine.fixed_lease(reservation).expect("it is leased")
 }
 
+// Covers R10.
 #[test]
-fn r10_the_store_records_the_lifetimes_of_a_fixed_lease() {
+fn the_store_records_the_lifetimes_of_a_fixed_lease() {
     let (pair, _) = leased("");
 
     let lease = fixed_lease(&pair);
@@ -75,8 +76,9 @@ fn r10_the_store_records_the_lifetimes_of_a_fixed_lease() {
     assert_eq!(lease.valid.as_duration(), secs(600));
 }
 
+// Covers R10.
 #[test]
-fn r10_either_partner_accepts_the_release_of_a_fixed_lease() {
+fn either_partner_accepts_the_release_of_a_fixed_lease() {
     for frontend in BOTH {
         let (mut pair, mut first) = leased("");
         pair.crash(if frontend == A { B } else { A });
@@ -89,8 +91,9 @@ fn r10_either_partner_accepts_the_release_of_a_fixed_lease() {
     }
 }
 
+// Covers R10.
 #[test]
-fn r10_only_its_router_can_release_a_fixed_lease_from_another_port() {
+fn only_its_router_can_release_a_fixed_lease_from_another_port() {
     for identify_by in ["", "interface_id"] {
         let (mut pair, mut first) = leased(identify_by);
 
@@ -114,8 +117,9 @@ fn r10_only_its_router_can_release_a_fixed_lease_from_another_port() {
     }
 }
 
+// Covers R10.
 #[test]
-fn r10_a_router_gets_its_port_back_while_the_next_one_waits() {
+fn a_router_gets_its_port_back_while_the_next_one_waits() {
     let (mut pair, mut first) = leased("");
     release(&mut pair, &mut first);
     pair.advance(secs(1));
@@ -125,8 +129,9 @@ fn r10_a_router_gets_its_port_back_while_the_next_one_waits() {
     assert_eq!(boot(&mut pair, &mut first), reserved());
 }
 
+// Covers R10.
 #[test]
-fn r10_a_host_named_by_duid_waits_for_the_previous_router_on_its_line() {
+fn a_host_named_by_duid_waits_for_the_previous_router_on_its_line() {
     let (mut pair, _) = leased("interface_id");
     let mut next = router(2, "p1");
 
@@ -135,8 +140,9 @@ fn r10_a_host_named_by_duid_waits_for_the_previous_router_on_its_line() {
     assert_ne!(boot(&mut pair, &mut next), reserved());
 }
 
+// Covers R10.
 #[test]
-fn r10_a_replacement_router_keeps_the_prefix_behind_redundant_relays() {
+fn a_replacement_router_keeps_the_prefix_behind_redundant_relays() {
     for is_store_up in [true, false] {
         let (mut pair, _) = leased("interface_id");
         pair.set_store_up(is_store_up);
@@ -151,8 +157,9 @@ fn r10_a_replacement_router_keeps_the_prefix_behind_redundant_relays() {
     }
 }
 
+// Covers R10.
 #[test]
-fn r10_a_frontend_knows_without_the_store_that_a_prefix_has_left_its_line() {
+fn a_frontend_knows_without_the_store_that_a_prefix_has_left_its_line() {
     let (mut pair, mut first) = leased("interface_id");
     pair.crash(B);
     pair.set_store_up(false);
@@ -163,8 +170,9 @@ fn r10_a_frontend_knows_without_the_store_that_a_prefix_has_left_its_line() {
     assert_ne!(boot(&mut pair, &mut router(2, "p1")), reserved());
 }
 
+// Covers R10.
 #[test]
-fn r10_a_prefix_leaves_its_link_only_when_no_frontend_serves_its_former_line() {
+fn a_prefix_leaves_its_link_only_when_no_frontend_serves_its_former_line() {
     let far: Prefix = "2001:db8:1::4/126".parse().unwrap();
     let mut network = network(0, 16);
     network.links[0].prefixes[0].length_bits = 126;
@@ -191,8 +199,9 @@ fn r10_a_prefix_leaves_its_link_only_when_no_frontend_serves_its_former_line() {
     assert_eq!(boot(&mut pair, &mut first), reserved());
 }
 
+// Covers R10.
 #[test]
-fn r10_a_client_does_not_wait_for_its_own_lease_inside_a_reserved_prefix() {
+fn a_client_does_not_wait_for_its_own_lease_inside_a_reserved_prefix() {
     let mut pair = Pair::serving(network(0, 16), &BOTH);
     let mut client = router(1, "p1");
     boot(&mut pair, &mut client);
@@ -208,8 +217,9 @@ fn r10_a_client_does_not_wait_for_its_own_lease_inside_a_reserved_prefix() {
     assert_eq!(reply.lease(), Some(whole_pool));
 }
 
+// Covers R10.
 #[test]
-fn r10_an_unreported_return_to_a_released_lease_keeps_a_router_with_the_same_duid_out() {
+fn an_unreported_return_to_a_released_lease_keeps_a_router_with_the_same_duid_out() {
     let mut network = network(0, 16);
     network.links[0].identify_by = "interface_id".into();
     let (mut pair, mut first) = leased_in(network, host_of(&router(1, "p1")));
@@ -225,8 +235,9 @@ fn r10_an_unreported_return_to_a_released_lease_keeps_a_router_with_the_same_dui
     assert_ne!(boot(&mut pair, &mut twin), reserved());
 }
 
+// Covers R10.
 #[test]
-fn r10_a_new_router_takes_over_when_the_reservation_for_a_duid_becomes_that_of_its_line() {
+fn a_new_router_takes_over_when_the_reservation_for_a_duid_becomes_that_of_its_line() {
     for has_moved in [false, true] {
         let mut network = network(0, 16);
         network.links[0].identify_by = "interface_id".into();
@@ -252,8 +263,9 @@ fn r10_a_new_router_takes_over_when_the_reservation_for_a_duid_becomes_that_of_i
     }
 }
 
+// Covers R10.
 #[test]
-fn r10_a_router_is_recognised_on_another_line_by_the_mac_address_from_its_relay() {
+fn a_router_is_recognised_on_another_line_by_the_mac_address_from_its_relay() {
     let mut network = network(0, 16);
     network.links[0].identify_by = "interface_id".into();
     let (mut pair, mut first) = leased_in(network, host_of(&router(1, "p1")));

@@ -119,8 +119,9 @@ fn a_router_keeps_a_prefix_outside_the_pools_that_its_answer_confirms() {
     }
 }
 
+// Covers R10.
 #[test]
-fn r10_another_clients_answer_waits_for_a_lease_outside_the_pools() {
+fn another_clients_answer_waits_for_a_lease_outside_the_pools() {
     let overlapping = [
         "2001:db8:e00::/48",
         "2001:db8:e00::/56",

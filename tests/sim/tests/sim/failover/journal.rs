@@ -20,7 +20,9 @@ const B: &str = "fe-b";
 fn site(addresses: u32, frontends: &[&str]) -> Pair {
     let mut network = network(addresses, 0);
     let pool = &mut network.pools[0];
-    (pool.mclt_secs, pool.valid_lifetime_secs, pool.autonomy_ms) = (3600, 7200, 3_600_000);
+    pool.mclt_secs = 3600;
+    pool.valid_lifetime_secs = 7200;
+    pool.autonomy_ms = 3_600_000;
     if frontends.len() == 1 {
         network.relationships[0].secondary.clear();
     }
@@ -93,8 +95,9 @@ fn assert_prevents_duplicates(safeguard: Mechanism, scenario: impl Fn() -> (Pair
     }
 }
 
+// Covers R12.
 #[test]
-fn r12_crash_during_an_outage_loses_and_closes_nothing() {
+fn crash_during_an_outage_loses_and_closes_nothing() {
     for frontends in [&[A][..], &[A, B]] {
         let mut pair = site(256, frontends);
         let mut clients = bound_clients(&mut pair, 5);
@@ -130,8 +133,9 @@ fn r12_crash_during_an_outage_loses_and_closes_nothing() {
     }
 }
 
+// Covers R12.
 #[test]
-fn r12_long_journal_is_reported_in_several_batches() {
+fn long_journal_is_reported_in_several_batches() {
     let mut pair = site(16_384, &[A]);
     pair.entries_per_check = 1000;
     pair.set_store_up(false);
@@ -147,8 +151,9 @@ fn r12_long_journal_is_reported_in_several_batches() {
     );
 }
 
+// Covers R12.
 #[test]
-fn r12_journal_stays_short_while_the_store_is_reachable() {
+fn journal_stays_short_while_the_store_is_reachable() {
     let mut pair = site(256, &[A]);
     pair.entries_per_check = 1000;
     let mut client = bound_clients(&mut pair, 1).remove(0);
@@ -160,8 +165,9 @@ fn r12_journal_stays_short_while_the_store_is_reachable() {
     assert!((200_000..300_000).contains(&len), "{len}");
 }
 
+// Covers R12.
 #[test]
-fn r12_sealed_journal_outlasts_a_reboot() {
+fn sealed_journal_outlasts_a_reboot() {
     for crashes_first in [false, true] {
         let mut pair = site(256, &[A]);
         pair.set_store_up(false);
@@ -182,8 +188,9 @@ fn r12_sealed_journal_outlasts_a_reboot() {
     }
 }
 
+// Covers R12.
 #[test]
-fn r12_power_cut_closes_only_the_working_set() {
+fn power_cut_closes_only_the_working_set() {
     for frontends in [&[A][..], &[A, B]] {
         let mut pair = site(256, frontends);
         let mut clients = bound_clients(&mut pair, 40);
@@ -210,8 +217,9 @@ fn r12_power_cut_closes_only_the_working_set() {
     }
 }
 
+// Covers R12.
 #[test]
-fn r12_failing_disk_stops_nobody_while_the_store_is_reachable() {
+fn failing_disk_stops_nobody_while_the_store_is_reachable() {
     for health in [DiskHealth::Slow, DiskHealth::Full, DiskHealth::ReadOnly] {
         let mut pair = site(256, &[A]);
         disk(&mut pair, A).health = health;
@@ -226,8 +234,9 @@ fn r12_failing_disk_stops_nobody_while_the_store_is_reachable() {
     }
 }
 
+// Covers R12.
 #[test]
-fn r12_full_disk_stops_nobody_during_an_outage() {
+fn full_disk_stops_nobody_during_an_outage() {
     let mut pair = site(256, &[A]);
     disk(&mut pair, A).health = DiskHealth::Full;
     pair.set_store_up(false);
@@ -241,7 +250,8 @@ fn r12_full_disk_stops_nobody_during_an_outage() {
 fn site_in_outage(before_outage: impl FnOnce(&mut Pair)) -> Pair {
     let mut network = network(16, 0);
     let pool = &mut network.pools[0];
-    (pool.mclt_secs, pool.range_bits) = (3600, Some(4));
+    pool.mclt_secs = 3600;
+    pool.range_bits = Some(4);
     network.relationships[0].secondary.clear();
     let mut pair = Pair::new(network);
     pair.disks.insert(A.to_owned(), Disk::new(1));
@@ -254,8 +264,9 @@ fn site_in_outage(before_outage: impl FnOnce(&mut Pair)) -> Pair {
     pair
 }
 
+// Covers R12.
 #[test]
-fn r12_no_reply_is_sent_while_an_outdated_journal_is_valid() {
+fn no_reply_is_sent_while_an_outdated_journal_is_valid() {
     assert_prevents_duplicates(Mechanism::JournalInvalidated, || {
         let mut pair = site_in_outage(|_| {});
         disk(&mut pair, A).health = DiskHealth::ReadOnly;
@@ -268,8 +279,9 @@ fn r12_no_reply_is_sent_while_an_outdated_journal_is_valid() {
     });
 }
 
+// Covers R12.
 #[test]
-fn r12_journal_behind_the_store_is_refused() {
+fn journal_behind_the_store_is_refused() {
     assert_prevents_duplicates(Mechanism::JournalPosition, || {
         let mut pair = site(4096, &[A]);
         pair.entries_per_check = 1000;
@@ -283,8 +295,9 @@ fn r12_journal_behind_the_store_is_refused() {
     });
 }
 
+// Covers R12.
 #[test]
-fn r12_unsealed_journal_is_refused_after_a_reboot() {
+fn unsealed_journal_is_refused_after_a_reboot() {
     assert_prevents_duplicates(Mechanism::JournalBoot, || {
         let mut pair = site_in_outage(|_| {});
         let files = disk(&mut pair, A);
@@ -296,8 +309,9 @@ fn r12_unsealed_journal_is_refused_after_a_reboot() {
     });
 }
 
+// Covers R12.
 #[test]
-fn r12_journal_that_lost_writes_without_a_reboot_is_refused() {
+fn journal_that_lost_writes_without_a_reboot_is_refused() {
     assert_prevents_duplicates(Mechanism::JournalMarker, || {
         let mut pair = site_in_outage(|_| {});
         let files = disk(&mut pair, A);
@@ -310,8 +324,9 @@ fn r12_journal_that_lost_writes_without_a_reboot_is_refused() {
     });
 }
 
+// Covers R12.
 #[test]
-fn r12_leases_in_reopened_ranges_can_be_adopted_after_another_power_cut() {
+fn leases_in_reopened_ranges_can_be_adopted_after_another_power_cut() {
     let mut pair = site(16, &[A]);
     for _ in 0..4 {
         cut_power(&mut pair, A);
@@ -328,8 +343,9 @@ fn r12_leases_in_reopened_ranges_can_be_adopted_after_another_power_cut() {
     }
 }
 
+// Covers R12.
 #[test]
-fn r12_truncated_journal_is_refused() {
+fn truncated_journal_is_refused() {
     assert_prevents_duplicates(Mechanism::JournalChecksum, || {
         let mut pair = site_in_outage(|_| {});
         let len = disk(&mut pair, A).cached.journal.len();
@@ -342,8 +358,9 @@ fn r12_truncated_journal_is_refused() {
     });
 }
 
+// Covers R12.
 #[test]
-fn r12_new_lease_waits_for_the_working_set() {
+fn new_lease_waits_for_the_working_set() {
     assert_prevents_duplicates(Mechanism::WorkingSetSynced, || {
         let mut pair = site(16, &[A]);
         pair.set_store_up(false);
@@ -356,8 +373,9 @@ fn r12_new_lease_waits_for_the_working_set() {
     });
 }
 
+// Covers R12.
 #[test]
-fn r12_range_with_unreported_leases_stays_in_the_working_set() {
+fn range_with_unreported_leases_stays_in_the_working_set() {
     assert_prevents_duplicates(Mechanism::WorkingSetKept, || {
         let mut pair = site(16, &[A]);
         pair.set_store_up(false);
@@ -369,8 +387,9 @@ fn r12_range_with_unreported_leases_stays_in_the_working_set() {
     });
 }
 
+// Covers R12.
 #[test]
-fn r12_working_set_from_a_reverted_disk_is_refused() {
+fn working_set_from_a_reverted_disk_is_refused() {
     assert_prevents_duplicates(Mechanism::WorkingSetVersion, || {
         let mut pair = site(16, &[A]);
         let snapshot = disk(&mut pair, A).durable.clone();
@@ -384,8 +403,9 @@ fn r12_working_set_from_a_reverted_disk_is_refused() {
     });
 }
 
+// Covers R12.
 #[test]
-fn r12_working_set_is_refused_while_its_session_is_heard() {
+fn working_set_is_refused_while_its_session_is_heard() {
     let mut pair = site(256, &[A]);
     let owned = pair
         .machine
@@ -398,8 +418,9 @@ fn r12_working_set_is_refused_while_its_session_is_heard() {
     assert_eq!(closed_ranges(&pair), owned);
 }
 
+// Covers R12.
 #[test]
-fn r12_release_after_a_power_cut_frees_the_lease() {
+fn release_after_a_power_cut_frees_the_lease() {
     let mut pair = site(16, &[A, B]);
     let mut clients = bound_clients(&mut pair, 2);
     pair.advance(secs(5));
@@ -420,8 +441,9 @@ fn r12_release_after_a_power_cut_frees_the_lease() {
     }
 }
 
+// Covers R12.
 #[test]
-fn r12_release_from_before_a_termination_waits_for_that_session() {
+fn release_from_before_a_termination_waits_for_that_session() {
     assert_prevents_duplicates(Mechanism::ReleaseAfterTermination, || {
         let mut pair = site(4, &[A, B]);
         let mut clients = bound_clients(&mut pair, 1);
@@ -451,10 +473,8 @@ fn commit_forgotten(pair: &mut Pair, batches: u64, mut updates: Vec<LeaseUpdate>
         ..
     } = current_session(pair);
     for n in 1..=batches {
-        let (sequence, updates) = (
-            UpdateSeq(applied_sequence.0 + n),
-            std::mem::take(&mut updates),
-        );
+        let sequence = UpdateSeq(applied_sequence.0 + n);
+        let updates = std::mem::take(&mut updates);
         let batch = SessionBatch {
             epoch,
             sequence,
@@ -490,7 +510,8 @@ fn reverted_frontend_reports_its_leases_and_opens_a_new_session() {
 #[test]
 fn reverted_frontend_does_not_reassign_a_forgotten_lease() {
     assert_prevents_duplicates(Mechanism::RevertedFrontend, || {
-        let (mut future, mut pair) = (site(4, &[A]), site(4, &[A]));
+        let mut future = site(4, &[A]);
+        let mut pair = site(4, &[A]);
         let clients = bound_clients(&mut future, 1);
         let lease = future.lease(clients[0].lease().unwrap()).unwrap();
         let update = LeaseUpdate {
@@ -515,8 +536,9 @@ fn reverted_frontend_does_not_reassign_a_forgotten_lease() {
     });
 }
 
+// Covers R4.
 #[test]
-fn r4_small_clock_step_during_an_outage_only_shortens_autonomy() {
+fn small_clock_step_during_an_outage_only_shortens_autonomy() {
     let mut pair = Pair::serving(network(256, 0), &[A]);
     pair.set_store_up(false);
     pair.step_clock(A, secs(100));
@@ -531,8 +553,9 @@ fn r4_small_clock_step_during_an_outage_only_shortens_autonomy() {
     assert!(serve(&mut pair, 1, 1).is_empty());
 }
 
+// Covers R12.
 #[test]
-fn r12_copied_disk_causes_duplicates_only_with_the_same_hardware_identity() {
+fn copied_disk_causes_duplicates_only_with_the_same_hardware_identity() {
     for is_same_hardware in [false, true] {
         let mut pair = site(64, &[A]);
         let mut copy = disk(&mut pair, A).clone();
@@ -555,8 +578,9 @@ fn r12_copied_disk_causes_duplicates_only_with_the_same_hardware_identity() {
     }
 }
 
+// Covers R12.
 #[test]
-fn r12_sealed_journal_is_refused_after_a_boot_on_other_hardware() {
+fn sealed_journal_is_refused_after_a_boot_on_other_hardware() {
     for (written_on, reboots, is_accepted) in [
         ("this", true, true),
         ("", true, true),
@@ -583,8 +607,9 @@ fn r12_sealed_journal_is_refused_after_a_boot_on_other_hardware() {
     }
 }
 
+// Covers R12.
 #[test]
-fn r12_session_that_reported_a_journal_writes_its_own() {
+fn session_that_reported_a_journal_writes_its_own() {
     let mut pair = site(64, &[A]);
 
     for number in 1..=2 {

@@ -5,8 +5,9 @@ use leasehold_frontend_core::codec::wire::msg;
 use leasehold_proto::lease::LeaseState;
 use leasehold_sim::pair::{Client, Pair, network};
 
+// Covers FO-401, FO-404, FO-405.
 #[test]
-fn fo_401_fo_404_fo_405_mclt_limits_only_the_first_lease_even_without_a_partner() {
+fn mclt_limits_only_the_first_lease_even_without_a_partner() {
     for partner_down in [false, true] {
         let mut pair = Pair::serving(network(64, 0), &BOTH);
         if partner_down {
@@ -25,8 +26,9 @@ fn fo_401_fo_404_fo_405_mclt_limits_only_the_first_lease_even_without_a_partner(
     }
 }
 
+// Covers FO-407, FO-411.
 #[test]
-fn fo_407_fo_411_preferred_t1_and_t2_follow_the_granted_lifetime_in_offer_and_reply() {
+fn preferred_t1_and_t2_follow_the_granted_lifetime_in_offer_and_reply() {
     let mut pair = Pair::serving(network(64, 0), &BOTH);
     let mut client = Client::new(1);
     let offer = client.exchange(&mut pair, msg::SOLICIT, TIMEOUT).unwrap();
@@ -41,8 +43,9 @@ fn fo_407_fo_411_preferred_t1_and_t2_follow_the_granted_lifetime_in_offer_and_re
     assert_eq!(assert_renews(&mut pair, &mut client).times, (300, 150, 240));
 }
 
+// Covers FO-409, FO-904.
 #[test]
-fn fo_409_fo_904_disconnected_frontend_keeps_serving_with_shrinking_lifetimes() {
+fn disconnected_frontend_keeps_serving_with_shrinking_lifetimes() {
     let mut pair = Pair::serving(network(64, 0), &BOTH);
     let mut client = Client::new(1);
     client.obtain(&mut pair, TIMEOUT).unwrap();
@@ -73,9 +76,10 @@ fn fo_409_fo_904_disconnected_frontend_keeps_serving_with_shrinking_lifetimes() 
     );
 }
 
+// Covers FO-410.
 #[test]
 #[ignore = "suite: system"]
-fn fo_410_infinite_lifetime_is_assigned_once_acknowledged() {
+fn infinite_lifetime_is_assigned_once_acknowledged() {
     let mut wire = network(16, 0);
     wire.pools[0].valid_lifetime_secs = u32::MAX;
     wire.pools[0].preferred_lifetime_secs = u32::MAX;

@@ -41,6 +41,7 @@ fn a_replacement_router_gets_the_prefix_of_its_line_in_every_state() {
                 .unwrap()
                 .lease()
                 .unwrap();
+
             pair.command(Command::Drain {
                 frontend: frontend("fe-b"),
                 on: is_drained,
@@ -50,14 +51,17 @@ fn a_replacement_router_gets_the_prefix_of_its_line_in_every_state() {
                 release(&mut pair, &mut old);
                 pair.advance(STEP * steps);
             }
+
             let mut new = router(2, "p1");
-            (new.iaid, new.rapid_commit) = (77, only.is_some());
+            new.iaid = 77;
+            new.rapid_commit = only.is_some();
             let reply = new.obtain_at(&mut pair, only, TIMEOUT).unwrap();
             assert_eq!(
                 reply.lease(),
                 Some(prefix),
                 "{released_for:?} {is_drained} {only:?}"
             );
+
             pair.advance(secs(3));
             assert_recorded_for(&pair, prefix, &new);
             assert_renews(&mut pair, &mut new);
@@ -103,7 +107,8 @@ fn routers_are_replaced_during_an_outage_while_the_partner_renews_the_first() {
 #[test]
 fn an_advertise_or_a_late_release_changes_nothing() {
     let mut pair = site();
-    let (mut old, mut new) = (router(1, "p1"), router(2, "p1"));
+    let mut old = router(1, "p1");
+    let mut new = router(2, "p1");
     let prefix = boot(&mut pair, &mut old);
     assert_eq!(
         new.exchange(&mut pair, msg::SOLICIT, TIMEOUT)
@@ -119,8 +124,9 @@ fn an_advertise_or_a_late_release_changes_nothing() {
     assert_recorded_for(&pair, prefix, &new);
 }
 
+// Covers R2.
 #[test]
-fn r2_a_released_prefix_stays_with_its_line_while_an_earlier_router_may_use_it() {
+fn a_released_prefix_stays_with_its_line_while_an_earlier_router_may_use_it() {
     for off in [&[][..], &[Mechanism::HeldForLine]] {
         switch_off(off);
         let mut pair = Pair::serving(by_line(1), &BOTH);
@@ -166,10 +172,8 @@ fn routers_with_one_duid_have_the_prefixes_of_their_own_lines() {
 fn a_router_that_moves_leaves_the_prefix_with_its_line() {
     let mut pair = site();
     let mut moving = router(1, "p1");
-    let (first, second) = (
-        boot(&mut pair, &mut moving),
-        boot(&mut pair, &mut router(2, "p2")),
-    );
+    let first = boot(&mut pair, &mut moving);
+    let second = boot(&mut pair, &mut router(2, "p2"));
     moving.relays[0].interface_id = "p2".into();
     let reply = moving.exchange(&mut pair, msg::REBIND, TIMEOUT).unwrap();
     assert!(
@@ -190,7 +194,8 @@ fn an_interface_id_is_two_lines_behind_two_relays_but_one_behind_redundant_ones(
         client
     };
     let mut pair = site();
-    let (mut one, mut other) = (behind(1, &[1]), behind(2, &[2]));
+    let mut one = behind(1, &[1]);
+    let mut other = behind(2, &[2]);
     let prefixes = [boot(&mut pair, &mut one), boot(&mut pair, &mut other)];
     assert_ne!(prefixes[0], prefixes[1]);
     assert_eq!(
@@ -263,7 +268,8 @@ fn a_message_without_the_identifier_goes_by_its_duid() {
 #[test]
 fn switching_the_setting_renumbers_nobody() {
     let mut pair = Pair::serving(network(0, 4096), &BOTH);
-    let (mut kept, mut new) = (router(1, "p1"), router(3, "p2"));
+    let mut kept = router(1, "p1");
+    let mut new = router(3, "p2");
     let prefixes = [
         boot(&mut pair, &mut kept),
         boot(&mut pair, &mut router(2, "p2")),
@@ -283,7 +289,8 @@ fn switching_the_setting_renumbers_nobody() {
 fn two_routers_that_renew_in_turn_are_reported() {
     let mut pair = site();
     let shared = |pair: &Pair| pair.engine("fe-a").status(pair.now()).leases.shared_by_line;
-    let (mut one, mut two) = (router(1, "p1"), router(2, "p1"));
+    let mut one = router(1, "p1");
+    let mut two = router(2, "p1");
     let prefix = boot(&mut pair, &mut one);
     boot(&mut pair, &mut two);
     assert_renews(&mut pair, &mut two);
@@ -350,8 +357,9 @@ fn a_lease_with_a_pseudo_duid_passes_to_the_router_on_its_line() {
     );
 }
 
+// Covers R9.
 #[test]
-fn r9_a_renewal_does_not_release_a_lease_of_another_router_on_the_line() {
+fn a_renewal_does_not_release_a_lease_of_another_router_on_the_line() {
     let mut network = network(0, 256);
     network.links[0].identify_by = "interface_id".into();
     let mut pair = Pair::serving(network, &BOTH);

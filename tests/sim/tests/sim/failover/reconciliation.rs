@@ -9,8 +9,9 @@ use leasehold_proto::v1;
 use leasehold_sim::pair::{Client, Pair, network};
 use leasehold_store_core::machine::{Command, ConflictKind};
 
+// Covers FO-801, FO-802.
 #[test]
-fn fo_801_fo_802_lease_record_has_all_fields_a_partner_needs() {
+fn lease_record_has_all_fields_a_partner_needs() {
     let mut pair = Pair::serving(network(16, 0), &BOTH);
     let mut client = Client::new(1);
     let address = client.obtain(&mut pair, TIMEOUT).unwrap().lease().unwrap();
@@ -25,8 +26,9 @@ fn fo_801_fo_802_lease_record_has_all_fields_a_partner_needs() {
     assert_eq!(numbers, [1, 2, 3, 4, 5, 6, 7, 8], "RFC 8156 §5.5.1");
 }
 
+// Covers FO-807, R9.
 #[test]
-fn fo_807_r9_next_renewal_resolves_two_addresses_for_one_binding() {
+fn next_renewal_resolves_two_addresses_for_one_binding() {
     let mut pair = Pair::serving(network(64, 0), &BOTH);
     pair.cut("fe-a");
     pair.cut("fe-b");
@@ -73,8 +75,9 @@ fn fo_807_r9_next_renewal_resolves_two_addresses_for_one_binding() {
     );
 }
 
+// Covers FO-808, FO-810, R8.
 #[test]
-fn fo_808_fo_810_r8_conflict_loser_gets_zero_lifetimes_after_a_wrong_override() {
+fn conflict_loser_gets_zero_lifetimes_after_a_wrong_override() {
     let mut pair = Pair::serving(network(1, 0), &BOTH);
     // fe-b owns the only address and is disconnected. An operator wrongly declares it down.
     let mut seed = Client::new(9);
@@ -118,8 +121,9 @@ fn fo_808_fo_810_r8_conflict_loser_gets_zero_lifetimes_after_a_wrong_override() 
     assert_renews(&mut pair, &mut winner);
 }
 
+// Covers FO-905.
 #[test]
-fn fo_905_a_frontend_paused_past_its_deadline_promises_nothing_new_when_it_wakes() {
+fn a_frontend_paused_past_its_deadline_promises_nothing_new_when_it_wakes() {
     let mut pair = Pair::serving(network(64, 0), &BOTH);
     pair.set_paused("fe-a", true);
     pair.advance(secs(400));
@@ -133,8 +137,9 @@ fn fo_905_a_frontend_paused_past_its_deadline_promises_nothing_new_when_it_wakes
     assert!(client.obtain_at(&mut pair, Some("fe-a"), TIMEOUT).is_some());
 }
 
+// Covers FO-908.
 #[test]
-fn fo_908_solicit_to_one_request_to_the_other_renew_to_the_first() {
+fn a_client_can_change_partners_between_solicit_request_and_renew() {
     let mut pair = Pair::serving(network(64, 0), &BOTH);
     let mut client = Client::new(1);
     client
@@ -151,8 +156,9 @@ fn fo_908_solicit_to_one_request_to_the_other_renew_to_the_first() {
     assert_eq!(renewed.lease(), assigned.lease());
 }
 
+// Covers FO-910.
 #[test]
-fn fo_910_message_received_by_both_partners_is_answered_once() {
+fn message_received_by_both_partners_is_answered_once() {
     for mode in [v1::BucketMode::HotStandby, v1::BucketMode::LoadBalancing] {
         let mut wire = network(128, 0);
         wire.relationships[0].buckets = mode.into();
@@ -167,9 +173,10 @@ fn fo_910_message_received_by_both_partners_is_answered_once() {
     }
 }
 
+// Covers FO-910.
 #[test]
 #[ignore = "suite: system"]
-fn fo_910_no_pattern_of_lost_datagrams_gives_a_client_two_leases() {
+fn no_pattern_of_lost_datagrams_gives_a_client_two_leases() {
     // Eight datagrams cover a Request to both partners, its Replies and two retransmissions.
     for losses in 0..1 << 8 {
         let mut pair = Pair::serving(network(64, 0), &BOTH);
@@ -187,8 +194,9 @@ fn fo_910_no_pattern_of_lost_datagrams_gives_a_client_two_leases() {
     }
 }
 
+// Covers FO-911.
 #[test]
-fn fo_911_past_autonomy_only_acknowledged_time_is_served() {
+fn past_autonomy_only_acknowledged_time_is_served() {
     let mut pair = Pair::serving(network(64, 0), &BOTH);
     let mut client = Client::new(1);
     client.obtain(&mut pair, TIMEOUT).unwrap();
@@ -217,8 +225,9 @@ fn fo_911_past_autonomy_only_acknowledged_time_is_served() {
     );
 }
 
+// Covers FO-912, FO-914, R6.
 #[test]
-fn fo_912_fo_914_r6_host_proof_reopens_ranges_of_a_crashed_frontend() {
+fn host_proof_reopens_ranges_of_a_crashed_frontend() {
     const HOST: HostProof = HostProof {
         boot_id: [5; 16],
         lock_id: [6; 16],
@@ -294,7 +303,8 @@ fn drained_frontend_returns_its_ranges_without_losing_renewals() {
 #[test]
 fn test_clients_receive_only_their_own_replies() {
     let mut pair = Pair::serving(network(64, 0), &BOTH);
-    let (mut one, mut two) = (Client::new(1), Client::new(2));
+    let mut one = Client::new(1);
+    let mut two = Client::new(2);
     let first = one.obtain(&mut pair, TIMEOUT).unwrap().lease();
     let second: Option<Prefix> = two.obtain(&mut pair, TIMEOUT).unwrap().lease();
     assert_ne!(first, second);

@@ -40,8 +40,9 @@ fn identified_by(setting: &str) -> v1::Network {
     network
 }
 
+// Covers R10.
 #[test]
-fn r10_any_router_on_the_line_gets_its_reservation_even_without_the_store() {
+fn any_router_on_the_line_gets_its_reservation_even_without_the_store() {
     let by_value = v1::Host {
         duid: b"\0\0line p1".to_vec(),
         interface_id: Vec::new(),
@@ -105,10 +106,12 @@ fn a_frontend_that_has_missed_the_upgrade_does_not_choose_a_line_alone() {
     assert_ne!(reply.unwrap().lease(), Some(reserved(1)));
 }
 
+// Covers R10.
 #[test]
-fn r10_the_current_router_keeps_its_reservation_when_the_setting_changes() {
+fn the_current_router_keeps_its_reservation_when_the_setting_changes() {
     let mut pair = site(identified_by(""), vec![host(1), host(2)]);
-    let (mut first, mut second) = (router(1, "p1"), router(2, "p1"));
+    let mut first = router(1, "p1");
+    let mut second = router(2, "p1");
     assert_eq!(boot(&mut pair, &mut first), reserved(1));
     pair.configure(identified_by("interface_id"));
     pair.advance(secs(1));
@@ -121,13 +124,15 @@ fn r10_the_current_router_keeps_its_reservation_when_the_setting_changes() {
     assert_eq!(boot(&mut pair, &mut router(4, "p2")), reserved(2));
 }
 
+// Covers R10.
 #[test]
-fn r10_a_restarted_router_is_known_by_its_duid_or_hardware_address() {
+fn a_restarted_router_is_known_by_its_duid_or_hardware_address() {
     let mut pair = site(identified_by(""), vec![host(1)]);
     let mut restart = |number: u16, duid, mac| {
         let mut client = router(number, "p1");
-        (client.duid, client.iaid, client.relays[0].mac) =
-            (vec![0, 4, duid, duid], number.into(), Some([mac; 6]));
+        client.duid = vec![0, 4, duid, duid];
+        client.iaid = number.into();
+        client.relays[0].mac = Some([mac; 6]);
         boot(&mut pair, &mut client) == reserved(1)
     };
     assert!(restart(1, 1, 1));
@@ -137,8 +142,9 @@ fn r10_a_restarted_router_is_known_by_its_duid_or_hardware_address() {
     assert!(!restart(5, 3, 4), "another router");
 }
 
+// Covers R10.
 #[test]
-fn r10_crossed_lines_are_put_right_within_two_minutes() {
+fn crossed_lines_are_put_right_within_two_minutes() {
     for (setting, swaps_cables) in [
         ("", true),
         ("", false),
@@ -188,8 +194,9 @@ fn r10_crossed_lines_are_put_right_within_two_minutes() {
     }
 }
 
+// Covers R10.
 #[test]
-fn r10_one_duid_keeps_the_reservations_of_two_lines() {
+fn one_duid_keeps_the_reservations_of_two_lines() {
     let mut pair = site(identified_by(""), vec![host(1), host(2)]);
     let mut uplinks = [router(1, "p1"), router(1, "p2")];
     assert_eq!(
@@ -208,8 +215,9 @@ fn r10_one_duid_keeps_the_reservations_of_two_lines() {
     }
 }
 
+// Covers R10.
 #[test]
-fn r10_a_prefix_without_a_link_follows_its_subscriber() {
+fn a_prefix_without_a_link_follows_its_subscriber() {
     let mut network = network(0, 256);
     network.links[0].prefixes[0].length_bits = 126;
     let far: Prefix = "2001:db8:1::4/126".parse().unwrap();

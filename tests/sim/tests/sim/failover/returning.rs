@@ -37,9 +37,10 @@ fn served_by_secondary(pair: &mut Pair) -> (Client, Prefix) {
     (router, prefix)
 }
 
+// Covers SV-363.
 #[test]
 #[ignore = "suite: system"]
-fn sv_363_released_or_expired_prefix_is_returned_from_every_range() {
+fn released_or_expired_prefix_is_returned_from_every_range() {
     // Every pause up to the one after which the lease is free, and an expiry.
     for pause in (0..12).map(|steps| STEP * steps).chain([secs(60), LONG]) {
         for (is_drained, only, rapid_commit) in [
@@ -133,8 +134,9 @@ fn assert_prevents_duplicate(
     }
 }
 
+// Covers R7.
 #[test]
-fn r7_the_store_does_not_return_a_prefix_that_its_owner_may_have_reassigned() {
+fn the_store_does_not_return_a_prefix_that_its_owner_may_have_reassigned() {
     assert_prevents_duplicate(Mechanism::ReturnNeedsOwner, |pair, router, other| {
         release(pair, router);
         pair.advance(secs(1));
@@ -143,8 +145,9 @@ fn r7_the_store_does_not_return_a_prefix_that_its_owner_may_have_reassigned() {
     });
 }
 
+// Covers R2.
 #[test]
-fn r2_a_frontend_does_not_revive_a_lease_whose_end_it_has_acknowledged() {
+fn a_frontend_does_not_revive_a_lease_whose_end_it_has_acknowledged() {
     assert_prevents_duplicate(Mechanism::ReturnBeforeEnd, |pair, router, other| {
         pair.set_paused(B, true);
         release(pair, router);

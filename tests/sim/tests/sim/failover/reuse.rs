@@ -6,8 +6,9 @@ use leasehold_proto::lease::LeaseState;
 use leasehold_sim::pair::{Client, Pair, network};
 use leasehold_store_core::machine::{Command, QuarantineAction, QuarantineRequest};
 
+// Covers FO-501, FO-502, FO-503, FO-604.
 #[test]
-fn fo_501_fo_502_fo_503_fo_604_released_address_is_reused_after_both_partners_acknowledge() {
+fn released_address_is_reused_after_both_partners_acknowledge() {
     let mut pair = Pair::serving(network(1, 0), &BOTH);
     let mut one = Client::new(1);
     let address = one.obtain(&mut pair, TIMEOUT).unwrap().lease().unwrap();
@@ -35,8 +36,9 @@ fn fo_501_fo_502_fo_503_fo_604_released_address_is_reused_after_both_partners_ac
     );
 }
 
+// Covers FO-504, FO-505, FO-506, FO-507, FO-508.
 #[test]
-fn fo_504_fo_505_fo_506_fo_507_fo_508_crashed_partners_range_reopens_after_full_expiry() {
+fn crashed_partners_range_reopens_after_full_expiry() {
     let mut pair = Pair::serving(network(1, 0), &BOTH);
     let mut one = Client::new(1);
     let address = one
@@ -59,8 +61,9 @@ fn fo_504_fo_505_fo_506_fo_507_fo_508_crashed_partners_range_reopens_after_full_
     );
 }
 
+// Covers FO-704.
 #[test]
-fn fo_704_declaring_a_dead_frontend_down_opens_its_ranges_after_its_last_promises() {
+fn declaring_a_dead_frontend_down_opens_its_ranges_after_its_last_promises() {
     for is_declared in [false, true] {
         let mut pair = Pair::serving(network(1, 0), &BOTH);
         // fe-b owns the only address. It is free, so only the closed range keeps it from fe-a.
@@ -99,8 +102,9 @@ fn fo_704_declaring_a_dead_frontend_down_opens_its_ranges_after_its_last_promise
     }
 }
 
+// Covers FO-509.
 #[test]
-fn fo_509_declined_address_is_quarantined() {
+fn declined_address_is_quarantined() {
     let mut pair = Pair::serving(network(16, 0), &BOTH);
     let mut one = Client::new(1);
     let address = one.obtain(&mut pair, TIMEOUT).unwrap().lease().unwrap();
@@ -121,8 +125,9 @@ fn fo_509_declined_address_is_quarantined() {
     );
 }
 
+// Covers FO-601, FO-602, FO-603.
 #[test]
-fn fo_601_fo_602_fo_603_each_partner_assigns_only_from_its_own_ranges() {
+fn each_partner_assigns_only_from_its_own_ranges() {
     let mut pair = Pair::serving(network(64, 0), &BOTH);
     for number in 1..=12 {
         let side = BOTH[usize::from(number % 2)];
@@ -150,8 +155,9 @@ fn fo_601_fo_602_fo_603_each_partner_assigns_only_from_its_own_ranges() {
     }
 }
 
+// Covers FO-605, FO-606.
 #[test]
-fn fo_605_fo_606_rebalancing_moves_spare_ranges_and_keeps_leases() {
+fn rebalancing_moves_spare_ranges_and_keeps_leases() {
     let mut pair = Pair::serving(network(16, 0), &BOTH);
     let mut clients = Vec::new();
     for number in 1..=10 {

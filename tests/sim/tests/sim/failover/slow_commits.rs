@@ -84,8 +84,9 @@ fn for_each_case(scenario: impl Fn(&mut Pair, Client, Duration)) {
     }
 }
 
+// Covers FO-910.
 #[test]
-fn fo_910_retransmitted_request_gets_one_lease() {
+fn retransmitted_request_gets_one_lease() {
     for_each_case(|pair, mut client, stall| {
         solicit(pair, &mut client);
         client.losses = FIRST_IS_LOST;
@@ -93,9 +94,10 @@ fn fo_910_retransmitted_request_gets_one_lease() {
     });
 }
 
+// Covers FO-910.
 #[test]
 #[ignore = "suite: system"]
-fn fo_910_request_gets_one_lease_whichever_datagrams_are_lost() {
+fn request_gets_one_lease_whichever_datagrams_are_lost() {
     for losses in 0..128 {
         let mut pair = hot_standby();
         let mut client = Client::with_both(1);
@@ -106,8 +108,9 @@ fn fo_910_request_gets_one_lease_whichever_datagrams_are_lost() {
     }
 }
 
+// Covers FO-910.
 #[test]
-fn fo_910_request_with_an_empty_ia_gets_one_lease() {
+fn request_with_an_empty_ia_gets_one_lease() {
     for_each_case(|pair, mut client, stall| {
         solicit(pair, &mut client);
         client.leases.pop();
@@ -117,8 +120,9 @@ fn fo_910_request_with_an_empty_ia_gets_one_lease() {
     });
 }
 
+// Covers FO-910.
 #[test]
-fn fo_910_request_for_an_offer_that_was_taken_gets_one_lease() {
+fn request_for_an_offer_that_was_taken_gets_one_lease() {
     for_each_case(|pair, mut client, stall| {
         solicit(pair, &mut client);
         let mut rival = client.clone();
@@ -133,8 +137,9 @@ fn fo_910_request_for_an_offer_that_was_taken_gets_one_lease() {
     });
 }
 
+// Covers FO-910.
 #[test]
-fn fo_910_retransmitted_rapid_commit_gets_one_lease() {
+fn retransmitted_rapid_commit_gets_one_lease() {
     for_each_case(|pair, mut client, stall| {
         client.rapid_commit = true;
         client.losses = FIRST_IS_LOST;
@@ -142,8 +147,9 @@ fn fo_910_retransmitted_rapid_commit_gets_one_lease() {
     });
 }
 
+// Covers FO-910.
 #[test]
-fn fo_910_ia_added_in_a_renewal_gets_one_lease() {
+fn ia_added_in_a_renewal_gets_one_lease() {
     for kind in [msg::RENEW, msg::REBIND] {
         for_each_case(|pair, mut client, stall| {
             client.obtain(pair, TIMEOUT).expect("a lease");
@@ -156,8 +162,9 @@ fn fo_910_ia_added_in_a_renewal_gets_one_lease() {
     }
 }
 
+// Covers FO-910.
 #[test]
-fn fo_910_offer_from_before_a_store_outage_gets_one_lease() {
+fn offer_from_before_a_store_outage_gets_one_lease() {
     let mut pair = hot_standby();
     let mut client = Client::with_both(1);
     solicit(&mut pair, &mut client);
@@ -174,8 +181,9 @@ fn fo_910_offer_from_before_a_store_outage_gets_one_lease() {
     assert_eq!(recorded(&pair, &client).len(), 2);
 }
 
+// Covers FO-206.
 #[test]
-fn fo_206_offer_of_a_deaf_partner_is_honoured_at_the_first_retransmission() {
+fn offer_of_a_deaf_partner_is_honoured_at_the_first_retransmission() {
     for number in 0..6 {
         let mut pair = hot_standby();
         let mut client = client(number);
@@ -194,8 +202,9 @@ fn fo_206_offer_of_a_deaf_partner_is_honoured_at_the_first_retransmission() {
     }
 }
 
+// Covers FO-206.
 #[test]
-fn fo_206_deaf_partner_chooses_a_lease_for_an_empty_ia_as_quickly() {
+fn deaf_partner_chooses_a_lease_for_an_empty_ia_as_quickly() {
     for number in 0..6 {
         let mut pair = hot_standby();
         let mut client = client(number);
@@ -213,8 +222,9 @@ fn fo_206_deaf_partner_chooses_a_lease_for_an_empty_ia_as_quickly() {
     }
 }
 
+// Covers FO-201.
 #[test]
-fn fo_201_request_does_not_wait_for_a_commit_once_the_owner_is_down() {
+fn request_does_not_wait_for_a_commit_once_the_owner_is_down() {
     let mut pair = hot_standby();
     let mut client = Client::with_both(1);
     solicit(&mut pair, &mut client);

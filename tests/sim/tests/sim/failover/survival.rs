@@ -8,8 +8,9 @@ use leasehold_proto::v1;
 use leasehold_sim::pair::{Client, Pair, network};
 use leasehold_store_core::machine::RangeStatus;
 
+// Covers FO-101, FO-901.
 #[test]
-fn fo_101_fo_901_only_the_two_partners_know_and_serve_a_lease() {
+fn only_the_two_partners_know_and_serve_a_lease() {
     let mut wire = network(64, 0);
     wire.pools.push(v1::Pool {
         name: "more".into(),
@@ -57,8 +58,9 @@ fn fo_101_fo_901_only_the_two_partners_know_and_serve_a_lease() {
     }
 }
 
+// Covers FO-102.
 #[test]
-fn fo_102_a_pool_in_two_relationships_and_overlapping_pools_are_refused() {
+fn a_pool_in_two_relationships_and_overlapping_pools_are_refused() {
     let mut twice = network(16, 0);
     twice.relationships.push(v1::Relationship {
         name: "other".into(),
@@ -93,8 +95,9 @@ fn fo_102_a_pool_in_two_relationships_and_overlapping_pools_are_refused() {
     );
 }
 
+// Covers FO-103, FO-203.
 #[test]
-fn fo_103_fo_203_relationships_with_a_shared_standby_are_independent() {
+fn relationships_with_a_shared_standby_are_independent() {
     let mut wire = network(16, 0);
     let first = u128::from_be_bytes(wire.pools[0].last.clone().try_into().unwrap()) + 1;
     wire.pools.push(v1::Pool {
@@ -126,8 +129,9 @@ fn fo_103_fo_203_relationships_with_a_shared_standby_are_independent() {
     }
 }
 
+// Covers FO-104, FO-107, FO-112.
 #[test]
-fn fo_104_fo_107_fo_112_surviving_partner_serves_all_clients() {
+fn surviving_partner_serves_all_clients() {
     for crashed in BOTH {
         let mut wire = network(128, 0);
         wire.relationships[0].buckets = v1::BucketMode::LoadBalancing.into();
@@ -145,8 +149,9 @@ fn fo_104_fo_107_fo_112_surviving_partner_serves_all_clients() {
     }
 }
 
+// Covers FO-105.
 #[test]
-fn fo_105_delegated_prefixes_survive_like_addresses() {
+fn delegated_prefixes_survive_like_addresses() {
     let mut pair = Pair::serving(network(64, 64), &BOTH);
     let mut clients: Vec<Client> = (1..=8).map(Client::with_both).collect();
     for client in &mut clients {
@@ -170,8 +175,9 @@ fn fo_105_delegated_prefixes_survive_like_addresses() {
     }
 }
 
+// Covers FO-108, FO-202, FO-208.
 #[test]
-fn fo_108_fo_202_fo_208_state_converges_after_both_served_in_a_partition() {
+fn state_converges_after_both_served_in_a_partition() {
     let mut pair = Pair::serving(network(64, 0), &BOTH);
     let mut old = bound_clients(&mut pair, 4);
     // Both frontends obtain ranges first, since they cannot request any while disconnected.
@@ -181,10 +187,12 @@ fn fo_108_fo_202_fo_208_state_converges_after_both_served_in_a_partition() {
             .expect("both serve");
     }
     pair.advance(secs(3));
+
     pair.cut("fe-a");
     pair.cut("fe-b");
     // Meanwhile each side gets a new client, and both sides renew leases.
-    let (mut left, mut right) = (Client::new(100), Client::new(200));
+    let mut left = Client::new(100);
+    let mut right = Client::new(200);
     let l = left
         .obtain_at(&mut pair, Some("fe-a"), TIMEOUT)
         .expect("fe-a keeps serving");
@@ -199,6 +207,7 @@ fn fo_108_fo_202_fo_208_state_converges_after_both_served_in_a_partition() {
             .expect("known leases are renewed");
         assert_eq!(reply.by, side);
     }
+
     pair.heal("fe-a");
     pair.heal("fe-b");
     pair.advance(secs(5));
@@ -211,13 +220,15 @@ fn fo_108_fo_202_fo_208_state_converges_after_both_served_in_a_partition() {
         );
     }
     assert_eq!(pair.machine.conflicts().count(), 0);
+
     for client in old.iter_mut().chain([&mut left, &mut right]) {
         assert_renews(&mut pair, client);
     }
 }
 
+// Covers FO-201.
 #[test]
-fn fo_201_hot_standby_is_silent_until_the_primary_fails() {
+fn hot_standby_is_silent_until_the_primary_fails() {
     let mut pair = Pair::serving(network(64, 0), &BOTH);
     let mut clients = bound_clients(&mut pair, 6);
     for client in &mut clients {
@@ -236,8 +247,9 @@ fn fo_201_hot_standby_is_silent_until_the_primary_fails() {
     );
 }
 
+// Covers FO-204, FO-213.
 #[test]
-fn fo_204_fo_213_a_standalone_frontend_serves_without_a_partner() {
+fn a_standalone_frontend_serves_without_a_partner() {
     let mut wire = network(16, 0);
     wire.relationships[0].secondary = String::new();
     let mut pair = Pair::serving(wire, &["fe-a"]);
@@ -246,8 +258,9 @@ fn fo_204_fo_213_a_standalone_frontend_serves_without_a_partner() {
     assert_renews(&mut pair, &mut client);
 }
 
+// Covers FO-205.
 #[test]
-fn fo_205_client_keeps_its_address_through_crashes_and_partitions() {
+fn client_keeps_its_address_through_crashes_and_partitions() {
     let mut pair = Pair::serving(network(64, 0), &BOTH);
     let mut client = Client::new(1);
     let address = client.obtain(&mut pair, TIMEOUT).unwrap().lease();
@@ -269,8 +282,9 @@ fn fo_205_client_keeps_its_address_through_crashes_and_partitions() {
     assert_eq!(client.lease(), address);
 }
 
+// Covers FO-207, R6.
 #[test]
-fn fo_207_r6_a_returning_frontend_serves_from_new_ranges_once_it_has_loaded() {
+fn a_returning_frontend_serves_from_new_ranges_once_it_has_loaded() {
     let mut pair = Pair::serving(network(64, 0), &BOTH);
     bound_clients(&mut pair, 2);
     let before: Vec<_> = pair
@@ -300,8 +314,9 @@ fn fo_207_r6_a_returning_frontend_serves_from_new_ranges_once_it_has_loaded() {
     );
 }
 
+// Covers FO-209, R7.
 #[test]
-fn fo_209_r7_lease_assigned_just_before_a_crash_is_adopted() {
+fn lease_assigned_just_before_a_crash_is_adopted() {
     let mut pair = Pair::serving(network(64, 0), &BOTH);
     bound_clients(&mut pair, 1);
     // The client gets its Reply, but the lease never reaches the store.
@@ -322,11 +337,14 @@ fn fo_209_r7_lease_assigned_just_before_a_crash_is_adopted() {
     assert_eq!(pair.state(address), Some(LeaseState::Active));
 }
 
+// Covers FO-211.
 #[test]
-fn fo_211_only_one_side_of_a_partition_assigns_the_last_address() {
+fn only_one_side_of_a_partition_assigns_the_last_address() {
     for owner in 0..2 {
         let mut pair = Pair::serving(network(1, 0), &BOTH);
-        let (near, far) = (BOTH[owner], BOTH[1 - owner]);
+        let near = BOTH[owner];
+        let far = BOTH[1 - owner];
+
         // The range moves to the frontend that has a client for it.
         let mut first = Client::new(1);
         first
@@ -336,8 +354,10 @@ fn fo_211_only_one_side_of_a_partition_assigns_the_last_address() {
             .exchange_at(&mut pair, Some(near), msg::RELEASE, TIMEOUT)
             .expect("released");
         pair.advance(secs(5));
+
         pair.cut(near);
-        let (mut one, mut two) = (Client::new(2), Client::new(3));
+        let mut one = Client::new(2);
+        let mut two = Client::new(3);
         let got_near = one.obtain_at(&mut pair, Some(near), secs(20));
         let got_far = two.obtain_at(&mut pair, Some(far), secs(20));
         assert!(
@@ -345,6 +365,7 @@ fn fo_211_only_one_side_of_a_partition_assigns_the_last_address() {
             "{got_near:?} and {got_far:?}"
         );
         assert!(got_near.is_some(), "the range owner assigns it");
+
         let refused = two
             .exchange_at(&mut pair, Some(far), msg::SOLICIT, secs(10))
             .expect("the store reports exhaustion");
@@ -352,8 +373,9 @@ fn fo_211_only_one_side_of_a_partition_assigns_the_last_address() {
     }
 }
 
+// Covers FO-115.
 #[test]
-fn fo_115_partners_can_use_every_prefix_of_a_pool() {
+fn partners_can_use_every_prefix_of_a_pool() {
     let mut pair = Pair::serving(network(0, 16), &BOTH);
     let mut assigned = Vec::new();
     for number in 0..16 {

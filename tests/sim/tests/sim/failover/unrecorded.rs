@@ -44,8 +44,9 @@ fn claimant(pair: &mut Pair, number: u16, claimed: Prefix) -> Client {
     client
 }
 
+// Covers SV-334, R7.
 #[test]
-fn sv_334_r7_range_owner_assigns_the_address_through_either_partner() {
+fn range_owner_assigns_the_address_through_either_partner() {
     let mut pair = Pair::serving(network(4096, 0), &BOTH);
     let mut number = 0;
     for owner in BOTH {
@@ -75,8 +76,9 @@ fn sv_334_r7_range_owner_assigns_the_address_through_either_partner() {
     }
 }
 
+// Covers SV-334, SV-344.
 #[test]
-fn sv_334_sv_344_client_keeps_an_address_in_an_unowned_range() {
+fn client_keeps_an_address_in_an_unowned_range() {
     let mut pair = Pair::serving(network(4096, 0), &BOTH);
     for (number, kind) in [(1, msg::RENEW), (2, msg::REBIND)] {
         let claimed = unrecorded(&pair, None);
@@ -90,8 +92,9 @@ fn sv_334_sv_344_client_keeps_an_address_in_an_unowned_range() {
     }
 }
 
+// Covers R7.
 #[test]
-fn r7_standalone_frontend_also_queries_the_store() {
+fn standalone_frontend_also_queries_the_store() {
     let mut wire = network(4096, 0);
     wire.relationships[0].secondary.clear();
     let mut pair = Pair::serving(wire, &["fe-a"]);
@@ -106,8 +109,9 @@ fn r7_standalone_frontend_also_queries_the_store() {
 }
 
 /// The store adopts the lease, so it is not withdrawn from the client.
+// Covers R7, FO-209.
 #[test]
-fn r7_fo_209_client_keeps_its_lease_if_the_owner_fails_during_the_inquiry() {
+fn client_keeps_its_lease_if_the_owner_fails_during_the_inquiry() {
     let mut pair = Pair::serving(network(4096, 0), &BOTH);
     let claimed = unrecorded(&pair, Some("fe-b"));
     let mut client = claimant(&mut pair, 1, claimed);

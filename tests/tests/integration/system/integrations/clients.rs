@@ -184,7 +184,8 @@ impl Client {
                 .find(|lease| lease.length == length)
                 .map(|lease| lease.address)
         };
-        (self.address, self.prefix) = (assigned(128), assigned(56));
+        self.address = assigned(128);
+        self.prefix = assigned(56);
         self.server = response.server_id().unwrap_or_default().to_vec();
     }
 }

@@ -247,14 +247,16 @@ fn lose_a_machine(mode: &str, v4_options: &'static str) -> Result<()> {
     })
 }
 
+// Covers FO-114.
 #[test]
 #[ignore = "suite: interop"]
-fn fo_114_clients_with_one_duid_keep_both_records_through_a_failover() -> Result<()> {
+fn clients_with_one_duid_keep_both_records_through_a_failover() -> Result<()> {
     lose_a_machine("check-with-dhcid", "-4 -i -D LL")
 }
 
+// Covers FO-114.
 #[test]
 #[ignore = "suite: interop"]
-fn fo_114_clients_with_two_identifiers_keep_both_records_through_a_failover() -> Result<()> {
+fn clients_with_two_identifiers_keep_both_records_through_a_failover() -> Result<()> {
     lose_a_machine("check-exists-with-dhcid", "-4")
 }

@@ -33,11 +33,13 @@ fn wait_for_store(cluster: &Deployment<'_>, clients: usize) -> Result<()> {
 
 /// Runs the named checks of `requestor.py` against the frontend that did not assign the leases.
 fn query_survivor(lab: &Lab, config: &str, checks: &str) -> Result<()> {
-    let (mut cluster, mut clients) = (cluster(lab, leasequery_config(config))?, Clients::new(lab)?);
+    let mut cluster = cluster(lab, leasequery_config(config))?;
+    let mut clients = Clients::new(lab)?;
     clients.add(0..30)?;
     clients.link_address = "2001:db8:1::9".parse()?;
     clients.add(8..9)?;
     wait_for_store(&cluster, 31)?;
+
     cluster.kill_node(Node::Frontend(Side::A))?;
     lab.run(
         Node::Relay,
@@ -51,12 +53,11 @@ fn query_survivor(lab: &Lab, config: &str, checks: &str) -> Result<()> {
             "nodad",
         ],
     )?;
+
     let client = &clients.all[&7];
     let [address, prefix] = [client.address, client.prefix].map(|lease| lease.unwrap().to_string());
-    let (script, certificates) = (
-        file(lab, "requestor.py", include_str!("requestor.py"))?,
-        expand_lab_dir(lab, "$LAB/leasehold/certs"),
-    );
+    let script = file(lab, "requestor.py", include_str!("requestor.py"))?;
+    let certificates = expand_lab_dir(lab, "$LAB/leasehold/certs");
     let program = leasehold_tests::cluster::binary().display().to_string();
     print!(
         "{}",
@@ -73,21 +74,23 @@ fn query_survivor(lab: &Lab, config: &str, checks: &str) -> Result<()> {
             ]
         )?
     );
+
     wait_for_store(&cluster, 31)
 }
 
+// Covers LQ-02, LQ-04, LQ-05, LQ-06, LQ-07, LQ-08, LQ-09, LQ-10, LQ-11, LQ-15, LQ-16.
 #[test]
 #[ignore = "suite: interop"]
-fn lq_02_lq_04_lq_05_lq_06_lq_07_lq_08_lq_09_lq_10_lq_11_lq_15_lq_16_scapy_single_and_bulk_queries()
--> Result<()> {
+fn single_and_bulk_queries_from_scapy_are_answered() -> Result<()> {
     in_lab("leasequeries from scapy", |lab| {
         query_survivor(lab, "", "plain")
     })
 }
 
+// Covers LQ-12, LQ-14.
 #[test]
 #[ignore = "suite: interop"]
-fn lq_12_lq_14_an_active_leasequery_needs_tls_and_a_certificate() -> Result<()> {
+fn an_active_leasequery_needs_tls_and_a_certificate() -> Result<()> {
     let tls = "ca = \"certs/ca.pem\"\ncert = \"certs/frontend-fe-b.pem\"\nkey = \"certs/frontend-fe-b.key\"\n\
                crl = \"certs/crl.pem\"";
     in_lab("leasequeries over TLS", |lab| {
@@ -99,13 +102,16 @@ fn lq_12_lq_14_an_active_leasequery_needs_tls_and_a_certificate() -> Result<()> 
     })
 }
 
+// Covers LQ-08.
 #[test]
 #[ignore = "suite: interop"]
-fn lq_08_stalled_requestors_do_not_block_others() -> Result<()> {
+fn stalled_requestors_do_not_block_others() -> Result<()> {
     in_lab("bulk requestors that do not read", |lab| {
-        let (cluster, mut clients) = (cluster(lab, leasequery_config(""))?, Clients::new(lab)?);
+        let cluster = cluster(lab, leasequery_config(""))?;
+        let mut clients = Clients::new(lab)?;
         clients.add(0..3000)?;
         wait_for_store(&cluster, 3000)?;
+
         let query = [
             &[4][..],
             &lab.relay_link_address().octets(),
@@ -117,19 +123,25 @@ fn lq_08_stalled_requestors_do_not_block_others() -> Result<()> {
         let stalled = (0..8)
             .map(|_| send_queries(20))
             .collect::<Result<Vec<_>>>()?;
+
         // The buffers are full once each has received data and none has grown for a second.
-        let (mut buffer, mut seen, mut since) = (vec![0; 1 << 24], Vec::new(), Instant::now());
+        let mut buffer = vec![0; 1 << 24];
+        let mut seen = Vec::new();
+        let mut since = Instant::now();
         wait_until("the buffers of the requestors to fill", TIMEOUT, || {
             let unread = stalled
                 .iter()
                 .map(|stream| stream.peek(&mut buffer))
                 .collect::<Result<Vec<_>, _>>()?;
             if unread != seen {
-                (seen, since) = (unread, Instant::now());
+                seen = unread;
+                since = Instant::now();
             }
             Ok((since.elapsed() > Duration::from_secs(1)).then_some(()))
         })?;
-        let (mut stream, mut requestor) = (send_queries(1)?, Requestor::default());
+
+        let mut stream = send_queries(1)?;
+        let mut requestor = Requestor::default();
         while requestor.received.len() < 6000 {
             requestor.read(&mut stream)?;
         }
@@ -137,9 +149,10 @@ fn lq_08_stalled_requestors_do_not_block_others() -> Result<()> {
     })
 }
 
+// Covers LQ-03, LQ-13.
 #[test]
 #[ignore = "suite: interop"]
-fn lq_03_lq_13_a_selected_link_is_found_and_its_clients_are_reported_whole() -> Result<()> {
+fn a_selected_link_is_found_and_its_clients_are_reported_whole() -> Result<()> {
     in_lab("leasequery for a selected link", |lab| {
         let cluster = cluster(lab, leasequery_config("active = true\ninsecure = true"))?;
         let network = std::fs::read_to_string(lab.dir().join("leasehold/network.toml"))?;
@@ -257,16 +270,16 @@ impl Requestor {
     }
 }
 
+// Covers LQ-13, LQ-14.
 #[test]
 #[ignore = "suite: interop"]
-fn lq_13_lq_14_an_active_leasequery_misses_and_repeats_nothing_through_ten_failovers() -> Result<()>
-{
+fn an_active_leasequery_misses_and_repeats_nothing_through_ten_failovers() -> Result<()> {
     in_lab("an active leasequery through failovers", |lab| {
-        let (mut cluster, mut clients) = (
-            cluster(lab, leasequery_config("active = true\ninsecure = true"))?,
-            Clients::new(lab)?,
-        );
-        let (mut requestor, mut expected) = (Requestor::default(), BTreeMap::new());
+        let mut cluster = cluster(lab, leasequery_config("active = true\ninsecure = true"))?;
+        let mut clients = Clients::new(lab)?;
+        let mut requestor = Requestor::default();
+        let mut expected = BTreeMap::new();
+
         let mut change = |cluster: &Deployment<'_>, first: u16, serving| {
             // A partner that takes over would answer these messages again and cause extra changes.
             clients.relay_to(&[serving]);
@@ -284,12 +297,14 @@ fn lq_13_lq_14_an_active_leasequery_misses_and_repeats_nothing_through_ten_failo
             clients.release(first..first + 10)?;
             wait_for_store(cluster, clients.all.len())
         };
+
         let mut stream = requestor.connect(lab, Side::A)?;
         // The store cannot replay the second in which it was bootstrapped, so move the base time past it.
         change(&cluster, 0, Side::A)?;
         while requestor.received.len() < 100 {
             requestor.read(&mut stream)?;
         }
+
         for round in 1..=10 {
             let [dying, other] = if round % 2 == 1 {
                 [Side::A, Side::B]
@@ -307,11 +322,13 @@ fn lq_13_lq_14_an_active_leasequery_misses_and_repeats_nothing_through_ten_failo
             cluster.run(Node::Frontend(dying))?;
             cluster.wait_serving(&[dying])?;
         }
+
         let started = Instant::now();
         stream.set_read_timeout(Some(Duration::from_secs(3)))?;
         while requestor.read(&mut stream).is_ok()
             || requestor.received.len() < expected.len() && started.elapsed() < TIMEOUT
         {}
+
         let missed = expected
             .keys()
             .filter(|change| !requestor.received.contains_key(change))

@@ -98,17 +98,18 @@ fn conflict_resolution_decides_which_names_are_replaced() -> Result<()> {
         ),
     ] {
         in_lab(mode, |lab| {
-            let (dns, mut config) = (
-                DnsServer::start_with(lab, "named", EXISTING)?,
-                extra_config(lab),
-            );
+            let dns = DnsServer::start_with(lab, "named", EXISTING)?;
+            let mut config = extra_config(lab);
             config.network = config.network.replace(
                 "[names]",
                 &format!("[names]\nconflict_resolution = \"{mode}\""),
             );
-            let (cluster, mut clients) = (cluster(lab, config)?, Clients::new(lab)?);
+            let cluster = cluster(lab, config)?;
+            let mut clients = Clients::new(lab)?;
+
             clients.add(0..6)?;
             expect(&cluster, &dns, &clients, added)?;
+
             clients.release(0..6)?;
             expect(&cluster, &dns, &clients, released)
         })?;
@@ -121,7 +122,8 @@ fn conflict_resolution_decides_which_names_are_replaced() -> Result<()> {
 fn hostnames_outrank_clients_and_follow_their_hosts() -> Result<()> {
     in_lab("names of hosts", |lab| {
         let dns = DnsServer::start_with(lab, "named", EXISTING)?;
-        let (cluster, mut clients) = (cluster(lab, extra_config(lab))?, Clients::new(lab)?);
+        let cluster = cluster(lab, extra_config(lab))?;
+        let mut clients = Clients::new(lab)?;
         let put_host = |name: &str, hostname: &str, client: u16| {
             let duid = format!("0003000102000000{client:04x}");
             cluster.admin(&[
@@ -135,12 +137,14 @@ fn hostnames_outrank_clients_and_follow_their_hosts() -> Result<()> {
                 hostname,
             ])
         };
+
         assert!(
             put_host("a", "pc_0", 10)
                 .unwrap_err()
                 .to_string()
                 .contains("use `pc-0`")
         );
+
         clients.add(0..1)?;
         expect(
             &cluster,
@@ -148,6 +152,7 @@ fn hostnames_outrank_clients_and_follow_their_hosts() -> Result<()> {
             &clients,
             "#0 DHCID|A DHCID|AAAA|AAAA TXT|AAAA TXT|A TXT",
         )?;
+
         for first in [10, 20] {
             for (number, name) in (first..).zip(["pc0", "pc1", "pc2", "pc3"]) {
                 put_host(name, name, number)?;
@@ -162,6 +167,7 @@ fn hostnames_outrank_clients_and_follow_their_hosts() -> Result<()> {
             );
             expect(&cluster, &dns, &clients, &expected)?;
         }
+
         cluster.admin(&["hosts", "remove", "pc0", "pc1", "pc2", "pc3"])?;
         expect(
             &cluster,
@@ -259,18 +265,20 @@ fn every_mode_leaves_the_same_records_as_kea_3() -> Result<()> {
             // Kea also removes the DHCID that still guards the A record of `pc1`.
             expected[1] = expected[1].replace("|A|", "|A DHCID|");
         }
+
         in_lab(mode, |lab| {
-            let (dns, mut config) = (
-                DnsServer::start_with(lab, "named", SHARED)?,
-                extra_config(lab),
-            );
+            let dns = DnsServer::start_with(lab, "named", SHARED)?;
+            let mut config = extra_config(lab);
             config.network = config.network.replace(
                 "[names]",
                 &format!("[names]\nconflict_resolution = \"{mode}\""),
             );
-            let (cluster, mut clients) = (cluster(lab, config)?, Clients::new(lab)?);
+            let cluster = cluster(lab, config)?;
+            let mut clients = Clients::new(lab)?;
+
             clients.add(0..6)?;
             expect(&cluster, &dns, &clients, &expected[0])?;
+
             clients.release(0..6)?;
             expect(&cluster, &dns, &clients, &expected[1])
         })?;

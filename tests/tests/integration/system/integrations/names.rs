@@ -22,10 +22,8 @@ pub(super) fn wait_for_records(
         .values()
         .filter(|client| client.flags != FLAG_N && client.name != "printer")
     {
-        let (name, address) = (
-            format!("{}.dyn.example.", client.name),
-            client.address.unwrap(),
-        );
+        let name = format!("{}.dyn.example.", client.name);
+        let address = client.address.unwrap();
         let ptr = format!("{}. PTR {name}", reverse_name(address.to_bits(), 32));
         expected.extend([
             format!("{name} AAAA {address}"),
@@ -33,7 +31,9 @@ pub(super) fn wait_for_records(
             ptr,
         ]);
     }
-    let (started, mut wrong) = (Instant::now(), Vec::new());
+
+    let started = Instant::now();
+    let mut wrong = Vec::new();
     wait_until("the zones to be right", TIMEOUT, || {
         std::thread::sleep(Duration::from_millis(500));
         wrong = dns
@@ -51,6 +51,7 @@ pub(super) fn wait_for_records(
             &wrong[..wrong.len().min(20)]
         )
     })?;
+
     println!(
         "{program}: {} records, none wrong or left over, after {:.1?}",
         expected.len(),
@@ -75,7 +76,8 @@ fn names_follow_clients(lab: &Lab, program: &str) -> Result<()> {
     // PowerDNS with SQLite manages only about ten updates a second on a busy machine.
     let n = if program == "pdns_server" { 10 } else { 50 };
     let mut dns = DnsServer::start(lab, program)?;
-    let (mut cluster, mut clients) = (cluster(lab, extra_config(lab))?, Clients::new(lab)?);
+    let mut cluster = cluster(lab, extra_config(lab))?;
+    let mut clients = Clients::new(lab)?;
     clients.add(0..20 * n)?;
     crash_frontends(&mut cluster, &mut clients)?;
     wait_for_records(&dns, &clients, program)?;
@@ -99,9 +101,10 @@ fn names_follow_clients(lab: &Lab, program: &str) -> Result<()> {
     wait_for_records(&dns, &clients, program)
 }
 
+// Covers DN-08, DN-09, DN-10, DN-11, DN-13, DN-14.
 #[test]
 #[ignore = "suite: system"]
-fn dn_08_dn_09_dn_10_dn_11_dn_13_dn_14_names_are_right_in_bind_after_crashes() -> Result<()> {
+fn names_are_right_in_bind_after_crashes() -> Result<()> {
     in_lab("names in BIND", |lab| names_follow_clients(lab, "named"))
 }
 
@@ -139,7 +142,8 @@ fn updates_converge_after_refusals_by_a_secondary_and_a_frozen_zone() -> Result<
         config.network = config
             .network
             .replacen("::c\"", "::c\", \"[fd00:5::c]:5353\"", 1);
-        let (cluster, mut clients) = (cluster(lab, config)?, Clients::new(lab)?);
+        let cluster = cluster(lab, config)?;
+        let mut clients = Clients::new(lab)?;
         let wait_for_refusals = |count| {
             wait_until("refused updates", TIMEOUT, || {
                 Ok((cluster
@@ -178,17 +182,17 @@ const D2: &str = r#"{ "DhcpDdns": {
   "forward-ddns": { "ddns-domains": [
     { "name": "dyn.example.", "key-name": "dhcp", "dns-servers": [{ "ip-address": "fd00:5::c" }] }] } } }"#;
 
+// Covers FO-114, DN-06.
 #[test]
 #[ignore = "suite: interop"]
-fn fo_114_dn_06_dhclient_shares_one_name_between_kea_and_leasehold() -> Result<()> {
+fn dhclient_shares_one_name_between_kea_and_leasehold() -> Result<()> {
     in_lab("a name shared with Kea's D2", |lab| {
         let dns = DnsServer::start(lab, "named")?;
-        let (_cluster, kea, client) = (
-            cluster(lab, extra_config(lab))?,
-            machine(lab)?,
-            lab.add_client(Place::Direct)?,
-        );
+        let _cluster = cluster(lab, extra_config(lab))?;
+        let kea = machine(lab)?;
+        let client = lab.add_client(Place::Direct)?;
         lab.run(kea, &["ip", "address", "add", "192.0.2.1/24", "dev", "up0"])?;
+
         let start = |program, config: &str| {
             let env = ["env", "KEA_PIDFILE_DIR=$LAB", "KEA_LOCKFILE_DIR=$LAB"]
                 .map(|arg| expand_lab_dir(lab, arg).into());
@@ -199,6 +203,7 @@ fn fo_114_dn_06_dhclient_shares_one_name_between_kea_and_leasehold() -> Result<(
         wait_for_d2(&mut d2)?;
         let mut dhcp4 = start("kea-dhcp4", KEA)?;
         dhcp4.wait_output("DHCP4_STARTED", TIMEOUT)?;
+
         let config = "send fqdn.fqdn \"laptop.dyn.example.\";\nsend fqdn.encoded on;\nsend fqdn.server-update on;\n";
         file(
             lab,
@@ -218,6 +223,7 @@ fn fo_114_dn_06_dhclient_shares_one_name_between_kea_and_leasehold() -> Result<(
                 )?,
             )
         };
+
         let wait_for = |kinds: &[&str]| {
             wait_until(&format!("the records {kinds:?}"), TIMEOUT, || {
                 let records = dns.records()?;
@@ -230,12 +236,15 @@ fn fo_114_dn_06_dhclient_shares_one_name_between_kea_and_leasehold() -> Result<(
                     .then_some(()))
             })
         };
+
         // With `-i`, dhclient also uses its DUID in DHCPv4 (RFC 4361).
         let _v4 = dhclient("-4", "-i")?;
         wait_for(&["A", "DHCID"])?;
+
         let mut v6 = dhclient("-6", "-N")?;
         wait_for(&["A", "AAAA", "DHCID"])?;
         v6.wait_output("Bound to lease", TIMEOUT)?;
+
         v6.kill()?;
         dhclient("-6", "-r")?.wait_exit(TIMEOUT)?;
         wait_for(&["A", "DHCID"])

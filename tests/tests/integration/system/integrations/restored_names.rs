@@ -22,7 +22,8 @@ other IN DHCID AAIBY2/AuCccgoJbsaxcQc9TUapptP69lOjxfNuVAA2kjEA=
 
 fn records_follow_the_leases(lab: &Lab, program: &str, disaster: Disaster) -> Result<()> {
     let mut dns = DnsServer::start_with(lab, program, FOREIGN)?;
-    let (mut cluster, mut clients) = (cluster(lab, extra_config(lab))?, Clients::new(lab)?);
+    let mut cluster = cluster(lab, extra_config(lab))?;
+    let mut clients = Clients::new(lab)?;
     // On a busy machine, both partners would otherwise assign an address to some clients.
     clients.relay_to(&[Side::A]);
     clients.add(0..10)?;
@@ -78,16 +79,19 @@ fn records_in_power_dns_are_reconciled_after_a_restore() -> Result<()> {
     })
 }
 
+// Covers R11.
 #[test]
 #[ignore = "suite: interop"]
-fn r11_unconfirmed_leases_add_missing_records_but_replace_none() -> Result<()> {
+fn unconfirmed_leases_add_missing_records_but_replace_none() -> Result<()> {
     in_lab("unconfirmed names", |lab| {
-        let (dns, mut config) = (DnsServer::start(lab, "named")?, extra_config(lab));
+        let dns = DnsServer::start(lab, "named")?;
+        let mut config = extra_config(lab);
         config.network = config.network.replace(
             "[names]",
             "[names]\nconflict_resolution = \"no-check-with-dhcid\"",
         );
-        let (mut cluster, mut clients) = (cluster(lab, config)?, Clients::new(lab)?);
+        let mut cluster = cluster(lab, config)?;
+        let mut clients = Clients::new(lab)?;
         clients.relay_to(&[Side::A]);
         clients.add(0..3)?;
         wait_for_records(&dns, &clients, "named")?;

@@ -98,11 +98,9 @@ fn frr(lab: &Lab, node: Node) -> Result<Vec<Proc>> {
 }
 
 fn routes_follow(lab: &Lab, daemon: &str, start: impl Fn(Node) -> Result<Vec<Proc>>) -> Result<()> {
-    let (mut cluster, mut clients, router) = (
-        cluster(lab, ExtraConfig::default())?,
-        Clients::new(lab)?,
-        machine(lab)?,
-    );
+    let mut cluster = cluster(lab, ExtraConfig::default())?;
+    let mut clients = Clients::new(lab)?;
+    let router = machine(lab)?;
     let _daemons = (bird(lab, NEIGHBOUR, NEIGHBOUR_CONFIG)?, start(router)?);
     let admin = expand_lab_dir(lab, "$LAB/leasehold/admin.toml");
     let args = [
@@ -225,7 +223,8 @@ fn feed_reports_unknown_link_unknown_revision_and_lost_quorum() -> Result<()> {
 #[ignore = "suite: interop"]
 fn kernel_routes_follow_a_remote_relay_and_a_new_interface() -> Result<()> {
     in_lab("next hops of kernel routes", |lab| {
-        let (_cluster, mut clients) = (cluster(lab, ExtraConfig::default())?, Clients::new(lab)?);
+        let _cluster = cluster(lab, ExtraConfig::default())?;
+        let mut clients = Clients::new(lab)?;
         let router = lab.add_hop(
             ("near", "fd00:7::7".parse()?),
             ("store", "fd00:5::7".parse()?),
@@ -242,6 +241,7 @@ fn kernel_routes_follow_a_remote_relay_and_a_new_interface() -> Result<()> {
                 .chain(args)
                 .collect::<Vec<_>>(),
         )?;
+
         clients.add(1..2)?;
         for (change, expected) in [
             (
@@ -266,6 +266,7 @@ fn kernel_routes_follow_a_remote_relay_and_a_new_interface() -> Result<()> {
                 Ok(routes.contains(expected).then_some(()))
             })?;
         }
+
         Ok(())
     })
 }
