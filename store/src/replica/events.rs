@@ -6,7 +6,7 @@
 use leasehold_proto::event::event_label;
 use leasehold_proto::v1;
 use leasehold_store_core::machine::{Command, DataLoss, EVENTS_MAX};
-use leasehold_store_core::manager::JournalEvent;
+use leasehold_store_core::manager::ClusterEvent;
 
 use super::Replica;
 use crate::{clock, log_format};
@@ -14,7 +14,7 @@ use crate::{clock, log_format};
 impl Replica {
     /// Records an operator action or other event.
     pub(crate) fn record_event(&mut self, subject: &str, what: &str, reason: &str, is_alarm: bool) {
-        self.push_event(JournalEvent::new(
+        self.push_event(ClusterEvent::new(
             self.time(),
             subject,
             what,
@@ -62,13 +62,13 @@ impl Replica {
 
     pub(crate) fn push_event(
         &mut self,
-        JournalEvent {
+        ClusterEvent {
             at,
             subject,
             what,
             reason,
             is_alarm,
-        }: JournalEvent,
+        }: ClusterEvent,
     ) {
         let label = event_label(&what);
         if is_alarm {

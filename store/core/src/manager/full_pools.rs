@@ -1,6 +1,6 @@
-//! Emits journal events when pools fill up or recover. The state is kept only in the current leader's memory.
+//! Emits events when pools fill up or recover. The state is kept only in the current leader's memory.
 
-use super::relationships::JournalEvent;
+use super::relationships::ClusterEvent;
 use crate::machine::{Machine, PoolFill};
 use leasehold_proto::time::ClusterTime;
 use leasehold_proto::types::PoolId;
@@ -9,7 +9,7 @@ use std::time::Duration;
 
 /// Utilisation at which a pool is nearly full.
 pub const NEARLY_FULL_PERCENT: u8 = 95;
-/// How long a pool must stay below [`RECOVERY_PERCENT`] to recover. Stops client churn from flooding the journal.
+/// How long a pool must stay below [`RECOVERY_PERCENT`] to recover. Stops client churn from flooding the event log.
 const RECOVERY_DELAY: Duration = Duration::from_secs(60);
 const RECOVERY_PERCENT: u8 = 90;
 /// Counting blocks the state machine, so a pass reads only about this many reservations and registrations.
@@ -29,7 +29,7 @@ pub struct FullPools {
     unfinished: Option<UnfinishedCount>,
 }
 
-/// What the journal last said about a pool.
+/// What the last event said about a pool.
 #[derive(Debug, Clone, Copy)]
 struct Reported {
     /// Otherwise it was reported as nearly full.
@@ -103,7 +103,7 @@ impl FullPools {
         &mut self,
         at: ClusterTime,
         pools: impl Iterator<Item = PoolFill<'m>>,
-    ) -> Vec<JournalEvent> {
+    ) -> Vec<ClusterEvent> {
         let mut before = std::mem::take(&mut self.reported);
         let mut events = Vec::new();
         for pool in pools {
@@ -112,7 +112,7 @@ impl FullPools {
                     "{} of {} are leased, reserved or waiting to be freed",
                     pool.used, pool.slots
                 );
-                events.push(JournalEvent::new(at, pool.name, what, &reason, is_alarm));
+                events.push(ClusterEvent::new(at, pool.name, what, &reason, is_alarm));
             };
 
             let reported = match before.remove(pool.name) {

@@ -38,7 +38,7 @@ pub use connection::{ConnectionId, Token};
 pub use full_pools::{FullPools, NEARLY_FULL_PERCENT};
 pub use links::{LinkDown, LinkDownReason, LinkSettings};
 pub use relationships::{
-    JournalEvent, PartnerStatus, RelationshipState, RelationshipStates, StateSince,
+    ClusterEvent, PartnerStatus, RelationshipState, RelationshipStates, StateSince,
 };
 pub use stamp::LeaderClock;
 pub use state::{ManagerOutput, ManagerSettings, SessionManager};

@@ -1,4 +1,4 @@
-//! Derives each relationship's RFC 8156 §8 state from its partners' status, and emits a journal event on every change
+//! Derives each relationship's RFC 8156 §8 state from its partners' status, and emits an event on every change
 //! (FO-706).
 //!
 //! The states are informational: they affect neither which partner answers nor address ownership. Leaving a state
@@ -110,9 +110,9 @@ pub struct StateSince {
     pub reason: String,
 }
 
-/// A journal entry.
+/// An entry for the event log.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct JournalEvent {
+pub struct ClusterEvent {
     pub at: ClusterTime,
     /// The name of a relationship, frontend, pool or store node.
     pub subject: String,
@@ -122,7 +122,7 @@ pub struct JournalEvent {
     pub is_alarm: bool,
 }
 
-impl JournalEvent {
+impl ClusterEvent {
     #[must_use]
     pub fn new(at: ClusterTime, subject: &str, what: &str, reason: &str, is_alarm: bool) -> Self {
         Self {
@@ -149,7 +149,7 @@ impl RelationshipStates {
         at: ClusterTime,
         relationships: impl Iterator<Item = &'r Relationship>,
         status_of: impl Fn(&FrontendId) -> PartnerStatus,
-    ) -> Vec<JournalEvent> {
+    ) -> Vec<ClusterEvent> {
         let mut old = std::mem::take(&mut self.by_relationship);
         let mut events = Vec::new();
         for relationship in relationships {
@@ -161,7 +161,7 @@ impl RelationshipStates {
             };
 
             if known.is_none_or(|known| known.state != state || known.reason != reason) {
-                events.push(JournalEvent::new(
+                events.push(ClusterEvent::new(
                     at,
                     &relationship.name,
                     state.name(),
@@ -190,7 +190,7 @@ impl RelationshipStates {
         network: &Network,
         down: impl Iterator<Item = LinkDown>,
         serving_partners: impl Fn(&FrontendId, LinkId) -> BTreeSet<FrontendId>,
-    ) -> Vec<JournalEvent> {
+    ) -> Vec<ClusterEvent> {
         let now = down.map(|d| ((d.frontend, d.link), d.reason)).collect();
         let before = std::mem::replace(&mut self.links_down, now);
         let now = self.links_down.clone();
@@ -209,7 +209,7 @@ impl RelationshipStates {
                 "no partner can take over"
             };
             let reason = format!("{reason}: {effect}");
-            events.push(JournalEvent::new(
+            events.push(ClusterEvent::new(
                 at,
                 &subject(frontend, *link),
                 "LINK-DOWN",
@@ -220,7 +220,7 @@ impl RelationshipStates {
 
         for (frontend, link) in before.keys().filter(|key| !now.contains_key(*key)) {
             let reason = "the link has recovered or was removed from the configuration";
-            events.push(JournalEvent::new(
+            events.push(ClusterEvent::new(
                 at,
                 &subject(frontend, *link),
                 "LINK-UP",

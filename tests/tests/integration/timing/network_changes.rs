@@ -11,9 +11,10 @@ use leasehold_tests::cluster::{
 };
 use leasehold_tests::released::admin;
 
+// Covers FO-113.
 #[test]
 #[ignore = "suite: system"]
-fn fo_113_apply_rollback_and_a_failing_apply_leave_no_client_unanswered() -> Result<()> {
+fn apply_rollback_and_a_failing_apply_leave_no_client_unanswered() -> Result<()> {
     let (mut cluster, dir) = start_serving();
     let profile = cluster.layout().profile_file();
     let file = dir.path().join("next.toml").display().to_string();

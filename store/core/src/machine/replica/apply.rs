@@ -142,8 +142,7 @@ impl Machine {
     }
 
     fn change_format(&mut self, format: u32) {
-        if !self.has_waits_per_pool() && format >= FORMAT_POOL_WAITS && self.old_promises_may_hold()
-        {
+        if !self.has_pool_waits() && format >= FORMAT_POOL_WAITS && self.old_promises_may_hold() {
             // The wait stays as long as it was, but random ranges must know where prefixes were delegated.
             holds::cover_pools(
                 &mut self.cluster,

@@ -1,7 +1,7 @@
 //! The order of the steps in a configuration change. The steps themselves are in `rules/network`.
 
 use super::Machine;
-use crate::machine::format::{FORMAT_POOL_WAITS, STEP_MAX};
+use crate::machine::format::STEP_MAX;
 use crate::machine::outcome::{Applied, Audience, NetworkRefusal, Outcome, invalid};
 use crate::machine::rules::hosts::find::{self, Renumbered};
 use crate::machine::rules::hosts::{edit, renumber};
@@ -54,7 +54,7 @@ impl Machine {
         if is_unknown {
             old_promises::cover_network(&mut self.cluster, &self.pools, &self.reservations);
         }
-        if self.has_waits_per_pool() && self.old_promises_may_hold() {
+        if self.has_pool_waits() && self.old_promises_may_hold() {
             let origin = if is_unknown {
                 Origin::Possible
             } else {
@@ -66,11 +66,6 @@ impl Machine {
         versions::save_written(&mut self.cluster, wire);
         versions::save_version(&mut self.cluster, about.clone());
         Outcome::NetworkApplied { version }
-    }
-
-    /// Whether each pool has its own wait after a restore.
-    pub(super) fn has_waits_per_pool(&self) -> bool {
-        self.cluster.format >= FORMAT_POOL_WAITS
     }
 
     /// Activates the expanded configuration that a frontend has handed over, with its server DUIDs and shards.

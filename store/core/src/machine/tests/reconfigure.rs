@@ -136,7 +136,7 @@ fn request_is_refused_without_a_secret() {
     assert!(applied.events.is_empty());
 }
 
-// Covers SV-405, TRAP-11.
+// Covers SV-405.
 #[test]
 fn replay_values_rise_over_restarts_and_within_one_entry() {
     let mut fx = with_secret();

@@ -39,7 +39,7 @@ fn on_link_check_sets_top_level_status() {
     );
 }
 
-// Covers SV-322, TRAP-3.
+// Covers SV-322.
 #[test]
 fn confirm_without_an_address_or_a_link_gets_no_answer() {
     let mut fx = Fixture::new();

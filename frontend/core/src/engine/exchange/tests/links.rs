@@ -104,7 +104,7 @@ fn a_host_of_one_link_can_neither_release_nor_take_leases_of_another() {
     assert!(!reported, "nothing has changed");
 }
 
-// Covers SV-152, TRAP-6.
+// Covers SV-152.
 #[test]
 fn innermost_nonzero_link_address_wins() {
     let mut fx = Fixture::new();

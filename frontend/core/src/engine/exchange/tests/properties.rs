@@ -114,10 +114,7 @@ pub(super) fn assert_valid_answer(request_type: u8, answer: &Response) {
             timers.push((ia.t1, ia.t2));
         }
         let not_on_link = ia.status == Some(status::NOT_ON_LINK);
-        assert!(
-            !not_on_link || request_type == msg::REQUEST,
-            "trap 2: {ia:?}"
-        );
+        assert!(!not_on_link || request_type == msg::REQUEST, "{ia:?}");
     }
     timers.dedup();
     assert!(timers.len() <= 1, "SV-207: {answer:?}");
