@@ -114,9 +114,10 @@ pub(super) fn regain(
         return false;
     }
 
-    // The approver changes when the lease is freed or its range is returned, so a refusal is not final while the message
-    // may wait.
+    // A message may wait only until its hold times out, which bounds the requests.
     match approver_of(cx, leases, prefix) {
+        // The approver changes when the lease is freed or its range is returned, so an earlier refusal is not final.
+        // `adopt` below would make no second claim for a message whose first one has been decided.
         Approver::Store if cx.may_wait && leases.claims().is_denied(ia_ref, prefix) => {
             leases.adopt(cx.now, ia_ref, prefix, cx.lifetimes, cx.extra())
         }

@@ -77,13 +77,15 @@ pub(super) fn answer(
 /// Whether Rapid Commit is safe. While this frontend is disconnected or taking over, its partner may answer the same
 /// clients, and each would get two leases. An Advertise assigns nothing, and needs neither the partner nor the store.
 fn may_rapid_commit(cx: &Context<'_, '_>, leases: &Leases) -> bool {
-    // Only one relay's copy of a message waits for its lookup, and another's may be the one that shows the line's lease.
+    // With redundant relays, only another relay's copy of this message may show that the subscriber's line has a lease.
+    // Copies are normally held and compared, but only one of them waits for a lookup in an outside system.
     if cx.link.lookup.is_some()
         && line::is_ambiguous(leases, cx.link, cx.sender(), cx.host, cx.line)
     {
         return false;
     }
 
+    // This frontend is taking the client over, and leaves new leases to the partner. Existing ones are safe to commit.
     if cx.partner_assigns {
         return cx
             .message
@@ -92,6 +94,8 @@ fn may_rapid_commit(cx: &Context<'_, '_>, leases: &Leases) -> bool {
             .all(|ia| leases.records().has_lease(cx.ia_ref(ia)));
     }
 
+    // Without the store, partners cannot tell which of them answers. That does not matter if a message reaches only
+    // one of them, as `Answering::Any` assumes, or if there is no partner.
     leases.session().is_connected()
         || cx.relationship.answering == Answering::Any
         || cx

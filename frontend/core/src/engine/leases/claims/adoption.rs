@@ -154,7 +154,8 @@ impl Adoptions {
         self.credit = self.credit.saturating_sub(TOKEN);
     }
 
-    /// Builds the update that requests an adoption. Returns `None` if the claim may not be made now.
+    /// Builds the update that requests an adoption. Returns `None` if the claim may not be made now. The caller applies
+    /// the limits on the number of adoptions, and queues the update.
     pub(in crate::engine::leases) fn adoption(
         &self,
         session: &Session,
@@ -168,6 +169,8 @@ impl Adoptions {
             lifetimes,
             extra,
         } = claim;
+
+        // A missing record means something only once all leases are loaded, and only the store can decide.
         if !session.is_in_service() || !session.is_loaded() || !session.is_connected() {
             return None;
         }
@@ -176,10 +179,13 @@ impl Adoptions {
             .network()
             .pool_of(prefix)
             .filter(|p| p.kind == ia.kind && p.link == ia.link)?;
-        if !is_eligible(session, table, ia, prefix)
-            || table.records().is_reserved(prefix)
-            || !session.is_autonomous(table.network(), now, pool.id)
-        {
+        if !is_eligible(session, table, ia, prefix) || table.records().is_reserved(prefix) {
+            return None;
+        }
+
+        // R4: past its autonomy deadline, a session may promise only time that the store has acknowledged. The store
+        // has acknowledged none for this claim, so there would be no lifetime to ask for.
+        if !session.is_autonomous(table.network(), now, pool.id) {
             return None;
         }
 
@@ -199,7 +205,8 @@ impl Adoptions {
             return None;
         }
 
-        // A lease that passes to another client on its line is recognised by its first binding.
+        // With `identify_by`, a lease belongs to a subscriber's line, so the IA may be a new router that returns to the
+        // old router's lease. The store recognises that lease by the binding to which it was first assigned.
         let extra = match table.records().of(prefix) {
             Some(record)
                 if is_returning(table.records(), ia, prefix) && !record.is_bound_to(ia) =>
@@ -209,8 +216,10 @@ impl Adoptions {
             _ => extra,
         };
 
-        let promise = session.bounded_promise(now, pool, ClusterTime::ZERO, lifetimes)?;
+        let acked_until = ClusterTime::ZERO;
+        let promise = session.bounded_promise(now, pool, acked_until, lifetimes)?;
         Some(LeaseUpdate {
+            // Set only for a promise that answers a Request.
             requested: false,
             kind: UpdateKind::Adopt,
             prefix,
@@ -221,6 +230,7 @@ impl Adoptions {
             valid: promise.valid,
             ack_until: promise.ack_until,
             client_last_contact: session.cluster_time_at_most(now)?,
+            // An adoption builds on no earlier version of the record.
             base_version: LogIndex(0),
             extra,
         })

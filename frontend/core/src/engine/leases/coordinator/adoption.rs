@@ -14,7 +14,10 @@ use leasehold_proto::types::{LinkId, Prefix};
 const POSTPONED_MAX: usize = 256;
 
 impl Leases {
-    /// What the client would be promised after [`Leases::adopt`]. Sends no request.
+    /// What the client would be promised after [`Leases::adopt`], for an Advertise. Sends no request.
+    ///
+    /// Returns `None` if the request could not be made, for example without the store, or if the client is at its
+    /// limit of leases. The limits depend on the relay's port, which is in `extra`.
     pub(crate) fn offer_adoption(
         &self,
         now: LocalTime,
@@ -35,6 +38,7 @@ impl Leases {
             },
         )?;
 
+        // A lease that is shorter than configured needs earlier timers.
         let pool = self.table.network().pool(update.pool)?;
         let (_, desired_valid) = pool.desired(lifetimes);
         let timers = pool.timers.for_lifetime(update.valid, desired_valid);
@@ -46,7 +50,8 @@ impl Leases {
         })
     }
 
-    /// See `Claims::adopt`.
+    /// Asks the store to *adopt* a lease: to record it for this IA, which claims to hold it or is returning to it.
+    /// Returns whether the request is pending. `Adoptions::adoption` has the conditions.
     pub(crate) fn adopt(
         &mut self,
         now: LocalTime,

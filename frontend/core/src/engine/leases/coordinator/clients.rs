@@ -189,10 +189,9 @@ impl Leases {
     }
 
     /// Extends an Active lease, regardless of who owns its range (R3, R4, R5). Also revives one whose Release is
-    /// unreported, and takes one over from the IA's predecessor on its line. `extra`, if set, replaces the stored value.
+    /// unreported. `extra`, if set, replaces the stored value.
     ///
-    /// Returns `None` if the lease is not an Active lease of this IA, its pool is not this frontend's, it was created
-    /// after this session was superseded (R2), or no time can be promised now.
+    /// Returns `None`, and changes no lease, if [`Self::extension`] allows no promise.
     pub(crate) fn extend(
         &mut self,
         now: LocalTime,
@@ -207,11 +206,13 @@ impl Leases {
         let config = self.table.network().pool(pool)?;
         let needs_commit = config.commit_wait_ms > 0;
 
-        // R4: a promise that may run past `acked_until` must be sent before the autonomy deadline.
+        // R4: until its autonomy deadline, a session may promise more time than the store has acknowledged. That is
+        // the lead time. The store waits no longer for such a promise, so the Reply must be sent before the deadline.
         if self.session.time().lead_time(now, config) > Lifetime::ZERO {
             self.session.use_autonomy(config, effects);
         }
 
+        // With `identify_by`, a lease belongs to a subscriber's line, and passes to a new router on that line.
         if !self.table.records().get(at)?.is_bound_to(ia) {
             let binding = self.table.records().binding_key(ia)?;
             self.table.take_over(at, &binding);

@@ -329,10 +329,13 @@ impl Fixed {
         let last = unreported
             .map(|end| (&end.binding, end.client_last_contact))
             .or(stored.map(|l| (&l.binding, l.state_since)));
-        last.is_some_and(|(binding, at)| {
-            matches_ia(binding, ia)
-                && session.cluster_time_at_most(now) < Some(at + DECLINE_BACKOFF)
-        })
+        let Some((binding, declined_at)) = last else {
+            return false;
+        };
+
+        // While cluster time is unknown, the backoff may still be running.
+        let now = session.cluster_time_at_most(now);
+        matches_ia(binding, ia) && now.is_none_or(|now| now < declined_at + DECLINE_BACKOFF)
     }
 }
 

@@ -269,13 +269,17 @@ impl Records {
         }
     }
 
-    /// Applies an adoption (R7). The record normally arrives earlier in the stream, and is created here if missing.
-    /// Returns whether it changed.
+    /// Applies an adoption that the store accepted at `index` (R7): it has recorded a lease that a client claimed, and
+    /// for which this frontend had no active record. All other accepted updates go to [`Self::apply_accepted`].
+    ///
+    /// The store's record normally arrives earlier in the stream, and is created here if missing. Returns false if the
+    /// local record is newer, and so was left alone.
     pub(in crate::engine::leases) fn apply_adoption(
         &mut self,
         update: &LeaseUpdate,
         index: LogIndex,
     ) -> bool {
+        // If the address has gone to another client since, that client must not get these lifetimes.
         let known = self.find(update.prefix);
         if known.is_some_and(|at| self.binding_of(at) != Some(&update.binding)) {
             return false;
@@ -299,6 +303,7 @@ impl Records {
             return false;
         }
 
+        // The client is returning to its expired or released lease. A declined address stays out of use.
         if record.state.is_revivable() {
             self.set_state(at, LeaseState::Active);
         }
@@ -316,6 +321,8 @@ impl Records {
         }
         record.version = index;
         record.store_state = LeaseState::Active;
+
+        // The store will keep the lease until these times, so the client can now be answered. They never go down.
         record.valid = record.valid.max(update.valid);
         record.valid_until.raise_to(update.valid_until);
         record.acked_until.raise_to(update.ack_until);

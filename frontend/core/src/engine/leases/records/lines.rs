@@ -285,7 +285,8 @@ impl Records {
 
     /// Chooses, for each IA, the binding on its line whose leases it takes over.
     ///
-    /// A lease that the sender cannot use stays active until it runs out, and must not hide the one that replaced it.
+    /// `is_listed` says whether an IA of the message lists a lease, and `is_usable` whether the sender may still use
+    /// it. A lease that it cannot use stays active until it runs out, and must not hide the one that replaced it.
     pub(crate) fn find_predecessors(
         &self,
         line: &mut ClientLine,
@@ -306,7 +307,8 @@ impl Records {
                 line: Some(line),
             };
 
-            // An IA with a lease takes over only what it lists. It may have accepted the partner's Reply instead (R9).
+            // An IA with a lease takes over only what it lists. Its client may be using that one, because the partner
+            // answered too (R9).
             let has_lease = self
                 .held(ia)
                 .any(|record| record.state() == LeaseState::Active && is_usable(record.prefix()));

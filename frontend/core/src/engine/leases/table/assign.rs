@@ -72,6 +72,8 @@ impl LeaseTable {
         let first_binding = record.first_binding();
         self.records.set_state(at, LeaseState::Active);
 
+        // With `identify_by`, a lease can pass to another client on the subscriber's line. `first_binding` then
+        // identifies its first client, and is otherwise 0. New extra fields must not erase it.
         let extra =
             extra.and_then(|extra| LeaseExtra::with_first_binding(Some(extra), first_binding));
         let has_changed = extra.is_some_and(|extra| self.records.set_extra(at, Some(&extra)));

@@ -218,7 +218,8 @@ impl<'a> Obstacles<'a> {
             return ControlFlow::Continue(());
         };
 
-        // R11: a lost cluster may have promised the address to anyone.
+        // R11: a lost cluster may have promised the address to anyone. Once the loss is detected, the address is blocked
+        // until an operator recovers the store. After the recovery, it is blocked until those promises have run out.
         let first = record.shared.prefix.bits();
         let last = record.shared.prefix.last_bits();
         if self.cluster.data_loss.holds(first, last) {
@@ -235,6 +236,7 @@ impl<'a> Obstacles<'a> {
             return ControlFlow::Continue(());
         };
 
+        // `since` is the log index at which the reservation last changed hands. An older lease is the former client's.
         if let Some(lease) = &record.shared.lease {
             let until = if lease.created < record.shared.since {
                 fixed_lease_expiry(self.cluster, lease)
@@ -249,6 +251,8 @@ impl<'a> Obstacles<'a> {
             }
         }
 
+        // A session that has not acknowledged the change may still be serving the former client, with lifetimes up to
+        // the reservation's `bounds`.
         for session in self.sessions.values() {
             if !self.may_have_assigned(session, record, former) {
                 continue;

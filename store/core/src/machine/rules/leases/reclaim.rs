@@ -45,16 +45,23 @@ pub(crate) struct Reclaimer<'a> {
 }
 
 impl Reclaimer<'_> {
-    /// Frees acknowledged leases in the order in which they ended. Sets `more_to_free` if it hits the work limit.
+    /// Frees ended leases in the order in which they ended. Sets `more_to_free` if it hits the work limit, so that the
+    /// leader proposes another entry.
+    ///
+    /// R2: a lease is freed only when every running session has acknowledged its end. One that has not might still
+    /// extend it, and two clients would have the address.
     pub(crate) fn free_acknowledged(&mut self, out: &mut Applied) {
         self.leases.more_to_free = false;
         for relationship in self.leases.queues.relationships() {
             let watermark = active_watermark(self.cluster, self.sessions, relationship);
 
             for _ in 0..STEP_MAX {
+                // This only reads the queue. Freeing or deferring the lease takes it out.
                 let Some(prefix) = self.leases.queues.next(relationship, watermark) else {
                     break;
                 };
+
+                // A terminated session acknowledges nothing, so its promises must run out instead.
                 if let Some(lease) = self.leases.get(&prefix)
                     && !may_free(
                         self.cluster,
@@ -139,12 +146,15 @@ impl Reclaimer<'_> {
 
         let mut freed = Arc::unwrap_or_clone(lease);
         freed.state = LeaseState::Free;
+        // Even if the record was restored from a backup, no client can have the address now (R11).
         freed.confirmation = Confirmation::Confirmed;
         freed.state_since = self.cluster.time;
         freed.acked_until = acked_until_when_free(&freed);
+        // The store makes this version of the record, not a session.
         stamp(self.cluster, &mut freed, Epoch::NONE);
         self.activity.counters.freed += 1;
 
+        // The router may have registered addresses within its prefix (RFC 9686). They must not outlive it.
         if freed.binding.kind == IaKind::Pd && allows_own_prefix(self.cluster) {
             self.registrar().end_registrations_in(&freed, out);
         }

@@ -15,7 +15,6 @@ use crate::machine::outcome::{Applied, NetworkRefusal, invalid};
 use crate::machine::rules::ranges::granted_before::refresh_former_grants;
 use crate::machine::tables::{Cluster, LeaseTable, PoolState, PoolTable, RangeTable, SessionTable};
 use leasehold_model::network::{Network, ServerIds};
-use leasehold_model::pool::Pool;
 use leasehold_proto::types::{Duid, FrontendId, LinkId, PoolId, RelationshipId};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -222,6 +221,9 @@ fn new_duid(cluster: &Cluster, relationship: u32) -> Duid {
 }
 
 /// Records which frontends have joined or left each relationship. Must run while the old network is still active.
+///
+/// A frontend that is removed stays a member, with the log index at which it left. It may go on extending leases until
+/// it has acknowledged that index, so leases and ranges must still wait for it (R1, R2).
 pub(crate) fn update_members(cluster: &Cluster, sessions: &mut SessionTable, network: &Network) {
     let mut partners: BTreeMap<RelationshipId, BTreeSet<FrontendId>> = BTreeMap::new();
     for r in &network.relationships {
@@ -242,31 +244,37 @@ pub(crate) fn update_members(cluster: &Cluster, sessions: &mut SessionTable, net
         .chain(partners.keys().copied())
         .collect();
     for id in ids {
-        let now = partners.remove(&id).unwrap_or_default();
+        let current = partners.remove(&id).unwrap_or_default();
         let mut members = sessions.relationships.get(&id).cloned().unwrap_or_default();
 
+        // Remember a removed relationship's server DUID, so that its clients can renew if it is added again.
         if has_stable_ids(cluster) {
             let old = cluster
                 .network
                 .as_ref()
                 .and_then(|old| old.relationship(id));
             members.former = match old {
-                _ if !now.is_empty() => None,
+                _ if !current.is_empty() => None,
                 Some(old) => Some((old.name.clone(), old.server_duid.clone())),
                 None => members.former,
             };
         }
 
-        for (frontend, since) in &mut members.frontends {
-            if !now.contains(frontend) {
-                *since = Some(since.unwrap_or(applied));
+        // `left_at` is `None` for a current partner. A frontend that left earlier keeps its index.
+        for (frontend, left_at) in &mut members.frontends {
+            if !current.contains(frontend) {
+                left_at.get_or_insert(applied);
                 sessions.former_partners.insert((id, frontend.clone()));
                 members.joined.remove(frontend);
             }
         }
 
-        for frontend in now {
+        for frontend in current {
+            // Rebalancing waits for a new partner to acknowledge the index at which it joined.
             members.joined.entry(frontend.clone()).or_insert(applied);
+
+            // A former partner that had reported everything makes new promises now, so it must do so again if it
+            // leaves. Its entry in `former_partners` is dropped when that list is next processed.
             members.settled.remove(&frontend);
             members.frontends.insert(frontend, None);
         }

@@ -171,7 +171,11 @@ pub(crate) fn free_range(
     emit_range(pools, record, out);
 }
 
-/// Closes a range until its owner has fully expired (R6), or reopens it for the same owner.
+/// Closes a range, or gives a closed one back to the same owner. `session` is that of `owner`, which owns the range.
+///
+/// R6: a range is closed when its owner is superseded or declared down, because it may hold leases that were never
+/// reported. Nobody assigns new leases there until they have all run out, but clients may renew theirs. The owner gets
+/// it back if it turns out to be still running.
 pub(crate) fn set_closed(
     pools: &PoolTable,
     ranges: &mut RangeTable,
@@ -198,6 +202,7 @@ pub(crate) fn set_closed(
         owner,
         frontend: Some(session.frontend.clone()),
         closed,
+        // Only a range's first grant is fresh, which tells the frontend that it holds no leases.
         fresh: false,
         replaced: state.replaced,
     };

@@ -349,47 +349,38 @@ pub(crate) fn free_overlapping(writer: &mut LeaseWriter<'_>, prefix: Prefix, out
     }
 }
 
-/// Records a lease from a frontend of release 0.2.0, subject to the same wait as exported leases. Returns false if
-/// the address may be in use but cannot be recorded.
+/// Records a lease from a frontend of release 0.2.0, subject to the same wait as exported leases.
+///
+/// Returns false if the address may be in use but cannot be recorded. The handover then proves nothing, and the wait
+/// after the restore runs its full length.
 pub(crate) fn apply_handover_lease(
     writer: &mut LeaseWriter<'_>,
     update: &LeaseUpdate,
     out: &mut Applied,
 ) -> bool {
     let is_active = update.kind == UpdateKind::Promise;
-    if let Some(record) = &writer
-        .leases
-        .get(&update.prefix)
-        .filter(|l| l.state != LeaseState::Free)
+
+    // Any record that is not free already keeps the address from other clients, so only an active lease can improve
+    // on it.
+    if let Some(record) = &writer.leases.get(&update.prefix)
+        && record.state != LeaseState::Free
     {
-        // The export or an earlier handover may be stale. An active lease wins over an ended one; between two
-        // active leases, the later client contact wins.
-        let is_later = if record.binding == update.binding {
-            if is_active
-                && record.state == LeaseState::Active
-                && !record.confirmation.is_confirmed()
-            {
-                let mut confirmed = Lease {
-                    confirmation: Confirmation::Confirmed,
-                    ..Lease::clone(record)
-                };
-                if update.client_last_contact > record.client_last_contact && update.extra.is_some()
-                {
-                    confirmed.extra.clone_from(&update.extra);
-                }
-                writer.publish(confirmed, out);
-                return true;
-            }
-            record.state == LeaseState::Reset
-                || (record.state.is_revivable() && !record.confirmation.is_confirmed())
-        } else {
-            record.state.awaits_freeing() || update.client_last_contact > record.client_last_contact
-        };
-        if !(is_active && is_later && record.created == LogIndex(0)) {
+        if !is_active {
+            return true;
+        }
+        if record.binding == update.binding
+            && record.state == LeaseState::Active
+            && !record.confirmation.is_confirmed()
+        {
+            confirm_restored(writer, record, update, out);
+            return true;
+        }
+        if !is_outdated_by(record, update) {
             return true;
         }
     }
 
+    // The record needs a pool that offers this address to this client, and no other pool may be using the address.
     let matching = pool_of_update(writer.cluster, writer.pools, update).filter(|state| {
         let pool = &state.pool;
         state.offers(update.prefix)
@@ -415,6 +406,7 @@ pub(crate) fn apply_handover_lease(
         return false;
     }
 
+    // A pool lease cannot be recorded over a reservation. That matters only if its client still has it.
     if writer.reservations.at(update.prefix).next().is_some() {
         return !is_active;
     }
@@ -427,8 +419,10 @@ pub(crate) fn apply_handover_lease(
         } else {
             LeaseState::Reset
         },
+        // These times are on the lost cluster's clock, but none of its promises outlasts the wait.
         valid_until: update.valid_until.min(writer.cluster.old_promises_until),
         acked_until: update.ack_until.min(writer.cluster.old_promises_until),
+        // Index 0 marks a restored lease, which is not freed before the wait is over.
         created: LogIndex(0),
         ..fresh_lease(writer, Epoch::NONE, update, home)
     };
@@ -437,4 +431,40 @@ pub(crate) fn apply_handover_lease(
     writer.put(lease);
     writer.emit_lease(update, Audience::Relationship(home.relationship), out);
     true
+}
+
+/// Confirms a restored lease that a frontend still knows under the same client. The frontend's later expiry is not
+/// needed, because a restored lease is not freed until all promises of the lost cluster have run out.
+fn confirm_restored(
+    writer: &mut LeaseWriter<'_>,
+    record: &Lease,
+    update: &LeaseUpdate,
+    out: &mut Applied,
+) {
+    let mut confirmed = Lease {
+        confirmation: Confirmation::Confirmed,
+        ..record.clone()
+    };
+    if update.client_last_contact > record.client_last_contact && update.extra.is_some() {
+        confirmed.extra.clone_from(&update.extra);
+    }
+    writer.publish(confirmed, out);
+}
+
+/// Whether an active lease that is handed over should replace a record, which may come from a stale export or from
+/// an earlier handover.
+fn is_outdated_by(record: &Lease, active: &LeaseUpdate) -> bool {
+    // A lease that this cluster has created is newer than anything from the lost one.
+    if record.created != LogIndex(0) {
+        return false;
+    }
+
+    if record.binding == active.binding {
+        // The client has the lease, although an older copy shows it as ended.
+        record.state == LeaseState::Reset
+            || (record.state.is_revivable() && !record.confirmation.is_confirmed())
+    } else {
+        // An active lease wins over an ended one. Between two active leases, the later client contact wins.
+        record.state.awaits_freeing() || active.client_last_contact > record.client_last_contact
+    }
 }
