@@ -195,8 +195,13 @@ fn network_change_can_be_previewed() {
     );
 
     let mut reserving = network();
-    for (name, last) in [("its own", 0x10), ("another's", 0x14), ("nobody's", 0x15)] {
-        let duid = fx.lease(address(0x10)).binding.duid.as_bytes().to_vec();
+    // Each host's name, the lease of its client, and the address that it reserves.
+    for (name, leased, last) in [
+        ("its-own", 0x10, 0x10),
+        ("anothers", 0x1f, 0x14),
+        ("nobodys", 0x14, 0x15),
+    ] {
+        let duid = fx.lease(address(leased)).binding.duid.as_bytes().to_vec();
         let fixed = vec![address(last).into()];
         reserving.hosts.push(leasehold_proto::v1::Host {
             name: name.into(),
