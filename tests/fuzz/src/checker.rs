@@ -84,7 +84,7 @@ pub(crate) fn check_response(bytes: &[u8], request: Option<&RequestFields>) -> V
     for status in statuses {
         assert!(
             allows_not_on_link || status.code != status::NOT_ON_LINK,
-            "trap 2: NotOnLink"
+            "NotOnLink"
         );
         assert!(
             std::str::from_utf8(status.text)

@@ -208,3 +208,19 @@ pub(super) fn lease_covering(machine: &Machine, address: u128) -> Option<Arc<Lea
         .find_map(|r| machine.fixed_lease(r));
     fixed.or_else(|| machine.lease_covering(address))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_unknown_kind_is_refused_instead_of_matching_every_lease() {
+        let request = v1::ListLeasesRequest {
+            kind: 99,
+            ..Default::default()
+        };
+
+        let refusal = Filter::of(&request, &Machine::default()).unwrap_err();
+        assert_eq!(refusal.code(), tonic::Code::InvalidArgument);
+    }
+}

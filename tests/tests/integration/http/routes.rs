@@ -296,6 +296,12 @@ fn cursors_work_on_any_node(site: &Site, api: &Client) {
         "a-2"
     );
     api.get(&format!("/v1/pools?cursor={cursor}")).expect(400);
+
+    // These encode `["ListTokens","",[]]`, and the same with the invalid request "zz".
+    api.get("/v1/tokens?cursor=WyJMaXN0VG9rZW5zIiwiIixbXV0")
+        .expect(200);
+    api.get("/v1/tokens?cursor=WyJMaXN0VG9rZW5zIiwienoiLFtdXQ")
+        .expect(400);
 }
 
 fn a_backup_verifies(site: &Site, api: &Client) {

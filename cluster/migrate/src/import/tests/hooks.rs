@@ -76,6 +76,16 @@ fn ddns_tuning_becomes_a_rule_that_subnets_can_replace() {
 }
 
 #[test]
+fn a_radius_port_out_of_range_is_reported() {
+    let parameters =
+        r#"{ "access": { "servers": [{ "name": "192.0.2.1", "port": 70000, "secret": "s" }] } }"#;
+    let imported = with_hook("radius", parameters, SUBNET);
+
+    let report = imported.report.text(true);
+    assert!(report.contains("out of range, so 1812 is used"), "{report}");
+}
+
+#[test]
 fn radius_becomes_a_lookup_and_a_hook_without_secrets() {
     let parameters = r#"{ "identifier-type6": "hw-address", "canonical-mac-address": true, "dictionary": "/etc/d",
         "access": { "servers": [{ "name": "2001:db8::1", "secret": "xyz123" }], "attributes": [
