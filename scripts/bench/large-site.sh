@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Measures one store node with many links, frontends, hosts or leases, in a private network namespace. Needs root, curl,
 # jq, python3 and ss.
-# Usage: scripts/bench/large-site.sh PROGRAM links [LINKS]
+# Usage: scripts/bench/large-site.sh PROGRAM links [LINKS [RANGE_SIZE]]
 #          two frontends serve LINKS (4000) links with two pools each: first apply, crash, edit, renumbering and idle CPU
 #        scripts/bench/large-site.sh PROGRAM frontends [FRONTENDS]
 #          FRONTENDS (8) serve one link under [auto]: cost per lease, and of losing and adding a frontend
@@ -118,7 +118,8 @@ write_network() { # first line, links, block of the delegated prefixes
     printf '%s\n[[link]]\nname = "lan"\nprefixes = ["2001:db8:1::/64"]\npool = [{ addresses = "2001:db8:1::/64" }]\n' "$1"
     for link in $(seq "$2"); do
         printf '[[link]]\nname = "vlan%d"\nprefixes = ["2001:db8:2:%x::/64"]\n' "$link" "$link"
-        printf 'pool = [{ addresses = "2001:db8:2:%x::/64" }, { prefixes = "3fff:%x:%x::/48", delegated_length = 56 }]\n' "$link" "$3" "$link"
+        printf 'pool = [{ addresses = "2001:db8:2:%x::/64" }, { prefixes = "3fff:%x:%x::/48", delegated_length = 56%s }]\n' \
+            "$link" "$3" "$link" "${range_size:+, range_size = $range_size}"
     done
 } >network.toml
 
@@ -339,7 +340,7 @@ END
 }
 
 case $2 in
-links) links "${3:-4000}" ;;
+links) range_size=${4:-} links "${3:-4000}" ;;
 frontends) frontends "${3:-8}" ;;
 hosts) hosts "${3:-1000000}" ;;
 recovery) recovery "${3:-1000000}" ;;
