@@ -39,7 +39,8 @@ const EXCHANGES: [(u8, u8, u8); 8] = [
 ///
 /// If a server does not start or answer, or makes no `leases6_committed` call for a Reply.
 pub fn record(lab: &Lab, is_kea: bool) -> Result<Vec<String>> {
-    let (script, calls) = (lab.dir().join("script"), lab.dir().join("calls"));
+    let script = lab.dir().join("script");
+    let calls = lab.dir().join("calls");
     fs::create_dir(&calls)?;
     fs::write(&script, SCRIPT)?;
     fs::set_permissions(&script, fs::Permissions::from_mode(0o755))?;
@@ -76,7 +77,8 @@ pub fn record(lab: &Lab, is_kea: bool) -> Result<Vec<String>> {
                     events = ['assigned', 'renewed', 'released', 'expired', 'declined']";
         ours::start(lab, lab.dir(), &network, None, hook)?
     };
-    let (sockets, mut leases) = (Sockets::open(lab)?, [Vec::new(), Vec::new()]);
+    let sockets = Sockets::open(lab)?;
+    let mut leases = [Vec::new(), Vec::new()];
     let read = || fs::read_to_string(calls.join("all")).unwrap_or_default();
     for (number, (client, message_kind, relay)) in (1..).zip(EXCHANGES) {
         let message = Message::new(message_kind, number)

@@ -44,7 +44,8 @@ pub(super) fn start(lab: &Lab, release: Release, config: &str) -> Result<Proc> {
         .arg("-v")
         .output()
         .context("cannot run kea-dhcp6")?;
-    let (version, expected) = (String::from_utf8_lossy(&version.stdout), release.version());
+    let version = String::from_utf8_lossy(&version.stdout);
+    let expected = release.version();
     ensure!(
         version.starts_with(expected),
         "the verdicts are about Kea {expected}, and this is {version:?}"

@@ -16,7 +16,7 @@ pub mod scripts;
 pub mod site;
 pub mod verdicts;
 
-use anyhow::{Context as _, Result};
+use anyhow::{Context as _, Result, bail};
 
 use crate::cluster::TIMEOUT;
 use crate::netns::{Lab, Proc, Side, wait_until};
@@ -43,14 +43,10 @@ impl Server {
         Self::new(lab, processes).context("Leasehold")
     }
 
-    /// Kea 2.2. Kea 3.0.3 aborts on one of the malformed messages.
-    ///
-    /// # Errors
-    /// When Kea is not available, or does not come up.
-    pub fn kea(lab: &Lab) -> Result<Self> {
+    fn kea(lab: &Lab) -> Result<Self> {
         let config = site::kea(&lab.near_address(Side::A).to_string());
-        let processes = vec![kea::start(lab, Release::Kea2, &format!("{config:#}"))?];
-        Self::new(lab, processes).context("Kea")
+        let processes = vec![kea::start(lab, Release::Kea3, &format!("{config:#}"))?];
+        Self::new(lab, processes).with_context(|| format!("Kea: {}", lab.log_tails(60)))
     }
 
     /// Waits for the first response, then exhausts the link `full` and waits until the server has noticed.
@@ -88,25 +84,22 @@ impl Server {
     }
 
     /// Runs a script. `number` must be unique and nonzero.
-    ///
-    /// # Errors
-    ///
-    /// If the server has exited.
-    fn play(&mut self, number: u32, script: &Script) -> Result<Vec<Step>> {
+    fn play(&self, number: u32, script: &Script) -> Vec<Step> {
         let mut conv = Conversation::new(&self.sockets, &self.server_id, number);
         if let Err(error) = (script.run)(&mut conv) {
             conv.record_abort(&error);
         }
+        conv.into_steps()
+    }
+
+    /// The status and output of a process that has exited.
+    fn exit_report(&mut self) -> Result<Option<String>> {
         for process in &mut self.processes {
-            let status = process.status()?;
-            anyhow::ensure!(
-                status.is_none(),
-                "a server ended in `{}`: {status:?}\n{}",
-                script.name,
-                process.output()
-            );
+            if let Some(status) = process.status()? {
+                return Ok(Some(format!("{status:?}\n{}", process.output())));
+            }
         }
-        Ok(conv.into_steps())
+        Ok(None)
     }
 }
 
@@ -136,23 +129,34 @@ pub struct Outcome {
     pub differences: Vec<Difference>,
 }
 
-/// Runs all scripts against both servers.
+/// Runs all scripts against Leasehold, and against Kea 3 in a lab of its own.
 ///
 /// # Errors
 ///
-/// If a server exits.
-pub fn compare(ours: &mut Server, kea: &mut Server, groups: &[Group]) -> Result<Vec<Outcome>> {
+/// If Leasehold exits, or Kea does not start.
+pub fn compare(ours: &mut Server, kea_lab: &Lab, groups: &[Group]) -> Result<Vec<Outcome>> {
+    let mut kea = Server::kea(kea_lab)?;
     let mut outcomes = Vec::new();
     let scripts = groups
         .iter()
         .flat_map(|group| group.scripts.iter().map(move |script| (group.name, script)));
     for (number, (group, script)) in (1..).zip(scripts) {
-        let steps = ours
-            .play(number, script)
-            .with_context(|| format!("{group}: {}", script.name))?;
-        let others = kea
-            .play(number, script)
-            .with_context(|| format!("{group}: {}, Kea", script.name))?;
+        let steps = ours.play(number, script);
+        if let Some(report) = ours.exit_report()? {
+            bail!("Leasehold exited in `{}`: {report}", script.name);
+        }
+
+        // If a message stops Kea, that is a difference like any other, and needs a verdict.
+        let mut others = kea.play(number, script);
+        if kea.exit_report()?.is_some() {
+            others.push(Step {
+                message: "afterwards".to_owned(),
+                response: vec!["the server has exited".to_owned()],
+            });
+            drop(kea);
+            kea = Server::kea(kea_lab)?;
+        }
+
         outcomes.push(Outcome {
             group,
             script: script.name,
@@ -174,14 +178,17 @@ fn differences(ours: &[Step], kea: &[Step]) -> Vec<Difference> {
     let missing = || vec!["not reached".to_owned()];
     let mut found = Vec::new();
     for at in 0..ours.len().max(kea.len()) {
-        let (left, right) = (ours.get(at), kea.get(at));
+        let left = ours.get(at);
+        let right = kea.get(at);
         let message = left
             .or(right)
             .map(|step| step.message.clone())
             .unwrap_or_default();
         let left = left.map_or_else(missing, |step| step.response.clone());
         let right = right.map_or_else(missing, |step| step.response.clone());
-        let (only_ours, only_kea) = (without(&left, &right), without(&right, &left));
+
+        let only_ours = without(&left, &right);
+        let only_kea = without(&right, &left);
         if !(only_ours.is_empty() && only_kea.is_empty()) {
             found.push(Difference {
                 message,

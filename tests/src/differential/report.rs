@@ -91,7 +91,7 @@ const CELL_LINES_MAX: usize = 12;
 const PAGE_HEAD: &str = "# Differences from Kea
 
 This page lists the cases in which Leasehold and Kea respond differently to the same message. It is generated from a test
-that runs Leasehold and Kea 2.2 (Debian 12) with equivalent configurations. Later Kea versions may behave differently.
+that runs Leasehold and Kea 3.0 with equivalent configurations. Other Kea versions may behave differently.
 To replace a Kea server, follow the [migration guide](../guides/migration.md).
 
 IDs such as SV-202 refer to `tests/requirements.md` in the repository. `tests/src/differential/found.md` shows both
@@ -130,7 +130,7 @@ The comparison covers the message type, identifiers, status codes and their posi
 relay levels. Leases are compared by count, pool, lifetimes and whether the client requested them. Option order, status
 messages and the choice among free leases are ignored. Lines common to both responses are omitted.
 
-The configuration is chosen to make the servers comparable. Kea 2.2 selects a subnet by interface or by Interface-Id, never
+The configuration is chosen to make the servers comparable. Kea selects a subnet by interface or by Interface-Id, never
 both, so only the link without an interface has an Interface-Id. Kea has no MCLT, so lifetimes stay below Leasehold's MCLT.
 A frontend assigns only from its own ranges, so the single frontend is granted each pool in full. Kea keeps its leases in
 memory and runs on one thread, so that it responds in order.
@@ -177,7 +177,8 @@ pub fn list(outcomes: &[Outcome], table: &[Entry]) -> String {
             } else {
                 ("", "")
             };
-            let (ours, kea) = (cell(ours), cell(kea));
+            let ours = cell(ours);
+            let kea = cell(kea);
             line(&format!(
                 "| {name} | {message} | {ours} | {kea} | {reasons} |"
             ));

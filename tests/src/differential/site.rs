@@ -1,6 +1,6 @@
 //! Links, pools, lifetimes and options, defined once and rendered as each server's configuration.
 //!
-//! Kea 2.2 forces these choices:
+//! Kea forces these choices:
 //! - Kea selects a subnet by interface or by Interface-Id, but a subnet cannot have both. So the link `port` has the
 //!   Interface-Id and the direct link `lan` has none.
 //! - Kea can assign any free lease, a frontend only those in its ranges. So each pool is a single range. Leasehold's

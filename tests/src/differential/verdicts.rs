@@ -79,27 +79,28 @@ pub const TABLE: &[Entry] = &[
         &["Solicit hinting at one address in two IAs"],
     ),
     intentional(
-        "A returning client is offered its previous lease",
-        "SV-363",
-        "After a Release, Kea offers a different lease even if the previous one is still free.",
-        &["Release, then Solicit"],
-    ),
-    intentional(
-        "Prefix length hints are honoured",
+        "The closest prefix length is delegated",
         "RFC 8168 §3.2; PD-04",
-        "If no pool has the requested length, Leasehold delegates the longest shorter prefix. Kea 2.2 uses \
-         its first pool regardless of the hint.",
+        "If no pool has the requested length, Leasehold delegates the longest shorter prefix, or else the \
+         shortest longer one. Kea may use any pool.",
         &[
-            "Solicit hinting at ::/60",
             "Solicit hinting at ::/64",
             "Solicit hinting at ::/128",
-            "Solicit hinting at a longer prefix than the pool has",
             "IAPREFIX of length 128",
-            "Solicit hinting at two lengths in two IAs",
-            "Request for ::/60",
-            "Request for ::/62",
-            "Renew with an IA_PD more, hinting at ::/60",
-            "Request for another client's prefix, or else a length",
+            "Request for ::/48",
+        ],
+    ),
+    intentional(
+        "Prefix pools are used in order",
+        "PD-01",
+        "Without a usable hint, Leasehold delegates from the first pool that has room. Kea may use a later one.",
+        &[
+            "Request for another client's prefix",
+            "Renew of a prefix",
+            "Renew of an address and a prefix, with options",
+            "Renew with an IA_PD more",
+            "Renew of a prefix, hinting at another length",
+            "Renew of a prefix and one outside the pools",
         ],
     ),
     intentional(
@@ -204,7 +205,6 @@ pub const TABLE: &[Entry] = &[
             "Release of a bound IA, naming no address",
             "Release of a bound IA, naming another address",
             "Release of an address under another IAID",
-            "Release twice with one transaction id",
             "Decline of an address",
             "Decline of two addresses in two IAs",
             "Decline of one known and one unknown IA",
@@ -226,12 +226,11 @@ pub const TABLE: &[Entry] = &[
     intentional(
         "NoBinding is returned only for IAs without a binding",
         "RFC 9915 §18.3.7, §18.3.8; SV-361, SV-371",
-        "Kea also returns it when a Release or Decline omits the bound address or is retransmitted. \
-         Leasehold responds to a retransmission as it did to the original.",
+        "Kea also returns it when a Release or Decline omits the bound address, or a Decline is \
+         retransmitted. Leasehold responds to a retransmission as it did to the original.",
         &[
             "Release of a bound IA, naming no address",
             "Release of a bound IA, naming another address",
-            "Release twice with one transaction id",
             "Decline of a bound IA, naming no address",
             "Decline of a bound IA, naming another address",
             "Decline twice with one transaction id",
@@ -274,14 +273,14 @@ pub const TABLE: &[Entry] = &[
     intentional(
         "The link-address takes precedence over the Interface-Id",
         "RFC 9915 §13.1; SV-152, SV-153",
-        "Leasehold uses the Interface-Id when the link-address is `::` or link-local. Kea 2.2 prefers the \
+        "Leasehold uses the Interface-Id when the link-address is `::` or link-local. Kea prefers the \
          Interface-Id, but ignores it when the link-address is `::`.",
         &["Interface-Id of a link, link-address ::", "Interface-Id of a link, link-address of another"],
     ),
     intentional(
         "Echo Request is supported",
         "RFC 4994 §5; SV-174",
-        "Leasehold echoes the options that the relay lists, including unknown ones. Kea 2.2 does not \
+        "Leasehold echoes the options that the relay lists, including unknown ones. Kea does not \
          support Echo Request.",
         &[
             "Echo Request for Remote-Id and Subscriber-Id",
@@ -332,12 +331,6 @@ pub const TABLE: &[Entry] = &[
             "Client FQDN of 0 octets",
             "A Remote-Id of 3 octets",
         ],
-    ),
-    intentional(
-        "A DUID can be 130 bytes long",
-        "RFC 9915 §11.1; SV-106",
-        "The RFC allows a two-byte type plus 128 bytes. Kea limits the total to 128.",
-        &["A Client ID of 130 octets"],
     ),
     intentional(
         "A malformed Client FQDN or IA_TA is ignored",
@@ -395,6 +388,13 @@ pub const TABLE: &[Entry] = &[
         "Only servers send this message. Kea treats it as a Relay-forward.",
         &["A Relay-forward in a Relay-reply"],
     ),
+    intentional(
+        "A Relay-forward without a Relay Message is dropped",
+        "RFC 9915 §9.1",
+        "The option is mandatory. Debian's build of Kea 3.0.3 exits on this message.",
+        &["A Relay-forward without Relay Message"],
+    )
+    .with_marker("the server has exited"),
 ];
 
 const fn intentional(

@@ -74,7 +74,8 @@ fn compare_in_labs(
     seeds: impl Iterator<Item = u64>,
     is_verbose: bool,
 ) -> Result<Totals> {
-    let (our_lab, kea_lab) = (&Lab::build()?, &Lab::build()?);
+    let our_lab = &Lab::build()?;
+    let kea_lab = &Lab::build()?;
     let sockets = [Sockets::open(our_lab)?, Sockets::open(kea_lab)?];
     let mut run = Run {
         release,
@@ -153,7 +154,8 @@ impl Run {
             kind::RENEW,
         ];
         for message_kind in kinds {
-            let (mut offered, mut found) = (Vec::new(), Vec::new());
+            let mut offered = Vec::new();
+            let mut found = Vec::new();
             for timeout_ms in TIMEOUTS_MS {
                 (offered, found) = self.exchange(
                     client,
@@ -210,7 +212,8 @@ impl Run {
             Some(response) => response::aspects(&response),
             None => Ok(BTreeMap::new()),
         });
-        let (ours, kea) = (ours?, kea?);
+        let ours = ours?;
+        let kea = kea?;
         let mut aspects: BTreeSet<&str> = ours
             .keys()
             .chain(kea.keys())

@@ -132,7 +132,8 @@ impl Generator {
             server["cache-threshold"] = 0.0.into();
         }
         if !self.sometimes("default lifetimes") {
-            (server["preferred-lifetime"], server["valid-lifetime"]) = (1000.into(), 3000.into());
+            server["preferred-lifetime"] = 1000.into();
+            server["valid-lifetime"] = 3000.into();
         }
         server["early-global-reservations-lookup"] = self.has("early lookup").into();
         let identifiers = [vec!["duid"], vec!["hw-address"], vec!["duid", "hw-address"]];
@@ -470,7 +471,8 @@ impl Generator {
             ("hw-address", client.mac().to_vec()),
         ]);
         let bytes: Vec<_> = bytes.iter().map(|byte| format!("{byte:02x}")).collect();
-        let (mut host, n) = (json!({ key: bytes.join(":") }), client.number);
+        let mut host = json!({ key: bytes.join(":") });
+        let n = client.number;
         if self.rng.random_bool(0.6) {
             let pool = self.pick(&[1, 9]);
             client.is_reserved_in_pool |= pool == 1;
