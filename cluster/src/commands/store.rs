@@ -121,6 +121,8 @@ pub(crate) fn run(command: &StoreCommand) -> Result<(), Failure> {
             StopReason::Requested => Ok(()),
             // Replacing the process releases all state and keeps the PID, so no supervisor is needed.
             StopReason::Restart => {
+                // Lines that the writer thread has not written yet would be lost.
+                logging::shutdown();
                 let error = Command::new(program)
                     .args(std::env::args_os().skip(1))
                     .exec();
