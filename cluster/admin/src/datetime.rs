@@ -53,7 +53,7 @@ fn parse_in(text: &str, now: Timestamp, zone: &TimeZone) -> Result<TimeSpan, Str
         .replace(" +", "+")
         .replace(" -", "-");
 
-    // The length of the time of day gives its precision: `14`, `1430` or `14:30`, or else seconds.
+    // The length of the clock time gives its precision: `14`, `1430` or `14:30`, or else seconds.
     let time_of_day = with_zone
         .split_once(['T', 't', ' '])
         .and_then(|(_, time)| time.split(['+', '-', 'Z', 'z']).next());

@@ -255,7 +255,7 @@ impl Syncer {
             let _ = sync_directory(&path);
             let mut is_failing = false;
             while let Ok(write) = requested.recv() {
-                // The engine is told only once the previous version is gone from the disk, so keep
+                // The engine is notified only once the previous version is gone from the disk, so keep
                 // trying until then.
                 while !replace(&file, &write.bytes, &path, &mut is_failing) {
                     if requested.recv_timeout(SYNC_RETRY)

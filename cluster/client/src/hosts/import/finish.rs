@@ -113,7 +113,7 @@ impl Import<'_> {
         ))
     }
 
-    /// Sends many groups in each atomic request. If a request fails, the groups that did not cause that are sent again.
+    /// Sends many groups in each atomic request. If a request fails, the groups that did not cause that are resent.
     async fn apply_groups(&mut self, mut groups: VecDeque<Group>) -> Result<(), AdminError> {
         while !groups.is_empty() {
             let batch = take_batch(&mut groups);

@@ -128,7 +128,7 @@ fn hosts_own_names(cluster: &Cluster) -> bool {
     cluster.format >= FORMAT_HOSTNAMES
 }
 
-/// Whether a restored row's updates are sent again.
+/// Whether a restored row's updates are resent.
 fn resends_after_restore(cluster: &Cluster) -> bool {
     cluster.format >= FORMAT_RECOVERY
 }

@@ -191,7 +191,7 @@ fn promise_fixed(
     Some(record)
 }
 
-/// Whether a lease is for the router that has a port reservation, judging by its hardware address.
+/// Whether a lease is for the router that has a port reservation, according to its hardware address.
 fn is_same_router(cluster: &Cluster, record: &ReservationRecord, lease: &Lease) -> bool {
     let interface = LeaseExtra::interface(lease.extra.as_ref());
     cluster.format >= FORMAT_LINES && record.shared.is_same_router(interface)
