@@ -207,7 +207,7 @@ impl Leases {
         let needs_commit = config.commit_wait_ms > 0;
 
         // R4: until its autonomy deadline, a session may promise more time than the store has acknowledged. That is
-        // the lead time. The store waits no longer for such a promise, so the Reply must be sent before the deadline.
+        // the lead time. The store's wait covers only promises made by the deadline, so the Reply must be sent by then.
         if self.session.time().lead_time(now, config) > Lifetime::ZERO {
             self.session.use_autonomy(config, effects);
         }
