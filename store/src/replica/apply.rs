@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use leasehold_model::network::Network;
 use leasehold_proto::types::LogIndex;
 use leasehold_proto::v1::RaftLineage;
 use leasehold_store_core::machine::{
@@ -50,6 +51,7 @@ impl Replicated for Replica {
         let known_losses = self.machine.data_loss().len();
         self.last_unix_ms = batch.unix_ms;
         let known_event = self.machine.last_event();
+        let network_before = self.machine.network().cloned();
         let (mut applied, changes) =
             self.machine
                 .apply_parsed(index, batch, networks, self.history.is_some());
@@ -94,6 +96,7 @@ impl Replicated for Replica {
         self.manager
             .on_applied(clock::now(), index, &applied, &self.machine);
         self.dispatch_outputs();
+        self.free_unused_networks(network_before);
         AppliedEntry {
             outcome: applied.outcomes,
             rows: applied.rows,
@@ -161,5 +164,66 @@ impl Replicated for Replica {
 
     fn side_record(&self) -> Option<Arc<dyn SideRecord>> {
         self.history.clone().map(|history| history as _)
+    }
+}
+
+impl Replica {
+    /// Freeing a large network is slow, and whoever dropped the last reference would probably hold the lock. The
+    /// replica therefore keeps one until it is the last, and drops that in the background.
+    fn free_unused_networks(&mut self, before_entry: Option<Arc<Network>>) {
+        if let Some(before) = before_entry
+            && !self
+                .machine
+                .network()
+                .is_some_and(|active| Arc::ptr_eq(active, &before))
+        {
+            self.old_networks.push(before);
+        }
+
+        let is_unused = |network: &mut Arc<Network>| Arc::strong_count(network) == 1;
+        for network in self.old_networks.extract_if(.., is_unused) {
+            if let Ok(runtime) = tokio::runtime::Handle::try_current() {
+                runtime.spawn_blocking(move || drop(network));
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use leasehold_model::network::fill_defaults;
+    use leasehold_proto::v1;
+    use leasehold_store_core::manager::ManagerSettings;
+
+    fn network() -> Arc<Network> {
+        let mut wire = v1::Network {
+            links: vec![v1::Link {
+                name: "lan".into(),
+                ..v1::Link::default()
+            }],
+            relationships: vec![v1::Relationship {
+                name: "main".into(),
+                primary: "fe-a".into(),
+                ..v1::Relationship::default()
+            }],
+            ..v1::Network::default()
+        };
+        fill_defaults(&mut wire);
+        Arc::new(Network::from_wire(&wire).unwrap())
+    }
+
+    #[test]
+    fn a_replaced_network_is_kept_until_its_last_user_is_done() {
+        let mut replica = Replica::new(ManagerSettings::default(), Arc::default());
+        let in_use = network();
+        let watched = Arc::downgrade(&in_use);
+
+        replica.free_unused_networks(Some(Arc::clone(&in_use)));
+        drop(in_use);
+        assert_eq!(watched.strong_count(), 1, "its user did not free it");
+
+        replica.free_unused_networks(None);
+        assert_eq!(watched.strong_count(), 0);
     }
 }

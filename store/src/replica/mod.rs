@@ -27,6 +27,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
+use leasehold_model::network::Network;
 use leasehold_proto::time::{ClusterTime, LocalTime};
 use leasehold_proto::types::{FrontendId, Prefix};
 use leasehold_proto::v1;
@@ -84,6 +85,8 @@ pub(crate) struct Replica {
     pub(crate) changed_leases: Option<BTreeSet<Prefix>>,
     pub(crate) dns: Arc<DnsState>,
     pub(crate) node_file: NodeFile,
+    /// Earlier networks that something may still refer to. See `free_unused_networks`.
+    old_networks: Vec<Arc<Network>>,
     /// Wall-clock time of the last applied entry; 0 if unknown.
     last_unix_ms: u64,
     /// The session manager's count of liveness and link changes when `states` was last refreshed.
@@ -139,6 +142,7 @@ impl Replica {
             changed_leases: None,
             dns: Arc::default(),
             node_file: NodeFile::default(),
+            old_networks: Vec::new(),
             last_unix_ms: 0,
             liveness_seen: 0,
             refreshed_at: LocalTime::ZERO,

@@ -206,9 +206,12 @@ impl Machine {
             Command::JournalBatch { offer, batch } => self.apply_journal_batch(offer, batch, out),
             Command::ApplyNetwork {
                 expected_version,
-                network,
                 about,
-            } => self.apply_network(*expected_version, network, networks.take_next(), about, out),
+                ..
+            } => {
+                let (parsed, written) = networks.take_next();
+                self.apply_network(*expected_version, written, parsed, about, out)
+            }
             Command::SaveSource(source) => versions::save_source(&mut self.cluster, source),
             Command::RestoreRows { first, rows } => self.restore_rows(*first, &rows.0),
             Command::DeclareDown { frontend, newest } => {

@@ -24,7 +24,7 @@ impl Machine {
     pub(super) fn apply_network(
         &mut self,
         expected_version: u64,
-        wire: &v1::Network,
+        wire: &mut v1::Network,
         parsed: Result<Network, NetworkRefusal>,
         about: &v1::VersionNote,
         out: &mut Applied,
@@ -64,7 +64,7 @@ impl Machine {
         }
 
         versions::save_written(&mut self.cluster, wire);
-        versions::save_version(&mut self.cluster, about.clone());
+        versions::save_version(&mut self.cluster, wire, about.clone());
         Outcome::NetworkApplied { version }
     }
 
@@ -112,7 +112,7 @@ impl Machine {
             by: frontend.to_string(),
             note,
         };
-        versions::save_version(&mut self.cluster, about);
+        versions::save_active_version(&mut self.cluster, about);
     }
 
     /// Replaces `[auto]` with relationships, which depend on the frontends that are up.

@@ -101,7 +101,12 @@ fn with_ids_of(concrete: &v1::Network, written: &v1::Network) -> v1::Network {
         pool.id = pools.get(pool.name.as_str()).copied().unwrap_or(0);
     }
 
-    for relationship in &mut out.relationships {
+    copy_server_ids(concrete, &mut out);
+    out
+}
+
+fn copy_server_ids(concrete: &v1::Network, written: &mut v1::Network) {
+    for relationship in &mut written.relationships {
         if let Some(numbered) = concrete
             .relationships
             .iter()
@@ -111,7 +116,6 @@ fn with_ids_of(concrete: &v1::Network, written: &v1::Network) -> v1::Network {
             relationship.server_duid.clone_from(&numbered.server_duid);
         }
     }
-    out
 }
 
 pub(crate) fn clear_ids(wire: &mut v1::Network) {
@@ -126,17 +130,30 @@ pub(crate) fn clear_ids(wire: &mut v1::Network) {
     }
 }
 
-/// Saves the configuration just applied, dropping the oldest versions beyond the limits.
-pub(crate) fn save_version(cluster: &mut Cluster, about: v1::VersionNote) {
+/// Like [`save_version`], for a configuration that did not come from an operator.
+pub(crate) fn save_active_version(cluster: &mut Cluster, about: v1::VersionNote) {
+    if let Some(active) = ActiveNetwork::of(cluster) {
+        save_version(cluster, &mut active.to_written(), about);
+    }
+}
+
+/// Saves the configuration just applied, dropping the oldest versions beyond the limits. `network` is that one as
+/// written, and is given its version and server DUIDs.
+pub(crate) fn save_version(
+    cluster: &mut Cluster,
+    network: &mut v1::Network,
+    about: v1::VersionNote,
+) {
     if !keeps_versions(cluster) {
         return;
     }
-    let Some(active) = ActiveNetwork::of(cluster) else {
+    let Some(active) = &cluster.network else {
         return;
     };
 
-    let mut network = active.to_written();
-    clear_ids(&mut network);
+    network.version = active.version;
+    copy_server_ids(active.to_wire(), network);
+    clear_ids(network);
     let row = v1::VersionRow {
         about: Some(about),
         network: network.encode_to_vec(),
@@ -217,7 +234,7 @@ fn canonical(mut wire: v1::Network) -> v1::Network {
 /// back their first change.
 pub(crate) fn save_initial_version(cluster: &mut Cluster) {
     if cluster.versions.is_empty() {
-        save_version(cluster, v1::VersionNote::default());
+        save_active_version(cluster, v1::VersionNote::default());
     }
 }
 
