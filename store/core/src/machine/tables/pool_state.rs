@@ -16,7 +16,8 @@ use std::time::Duration;
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct PoolState {
     pub(crate) pool: Arc<Pool>,
-    pub(crate) wire: v1::Pool,
+    /// Boxed, because a half-empty node of the table would waste the space of several.
+    pub(crate) wire: Box<v1::Pool>,
     /// The log index of the configuration that removed it.
     pub(crate) retired: Option<LogIndex>,
     /// The pool's largest MCLT so far. With `autonomy_max`, it bounds the times that sessions report.
@@ -62,7 +63,7 @@ impl PoolState {
     pub(crate) fn new(pool: &Pool, wire: &v1::Pool) -> Self {
         Self {
             pool: Arc::new(pool.clone()),
-            wire: wire.clone(),
+            wire: Box::new(wire.clone()),
             retired: None,
             mclt_max: Duration::ZERO,
             autonomy_max: Duration::ZERO,
@@ -144,7 +145,7 @@ impl PoolState {
     pub(crate) fn to_row(&self) -> v1::PoolRow {
         let (mclt_secs_max, autonomy_ms_max) = self.largest_ever().to_wire();
         v1::PoolRow {
-            pool: Some(self.wire.clone()),
+            pool: Some(v1::Pool::clone(&self.wire)),
             relationship: self.pool.relationship.0,
             link: self.pool.link.0,
             retired_index: self.retired.unwrap_or_default().0,
@@ -189,7 +190,7 @@ impl PoolState {
             ahead_next: row.ahead_next,
             return_requested_for: Epoch(row.asked_for),
             pool: Arc::new(pool),
-            wire,
+            wire: Box::new(wire),
             retired: (row.retired_index != 0).then_some(LogIndex(row.retired_index)),
             mclt_max: max.mclt,
             autonomy_max: max.autonomy,

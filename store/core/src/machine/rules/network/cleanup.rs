@@ -54,21 +54,11 @@ pub(crate) fn settle_pools(
         .collect();
     let before = reclaimer.pools.len();
 
-    // Resharding retires thousands of pools at once, so the loop must not iterate over all pools for each.
-    let sweeps = pools.iter().any(|id| {
-        reclaimer
-            .pools
-            .get(id)
-            .is_some_and(|pool| pool.sweep_from.is_some())
-    });
-    let active = if sweeps {
-        active_pools(reclaimer.cluster, reclaimer.pools)
-    } else {
-        ActivePools::default()
-    };
-
+    // Built for the first lease that may migrate. Resharding retires thousands of pools at once, so the loop must not
+    // iterate over all pools for each.
+    let mut active = None;
     for id in pools {
-        settle_pool(reclaimer, id, &active, budget, out);
+        settle_pool(reclaimer, id, &mut active, budget, out);
         if *budget == 0 && stops_without_budget(reclaimer.cluster) {
             break;
         }
@@ -84,7 +74,7 @@ fn stops_without_budget(cluster: &Cluster) -> bool {
 fn settle_pool(
     reclaimer: &mut Reclaimer<'_>,
     id: PoolId,
-    active: &ActivePools,
+    active: &mut Option<ActivePools>,
     budget: &mut usize,
     out: &mut Applied,
 ) {
@@ -169,7 +159,7 @@ fn release_acked_ranges(
 fn sweep(
     reclaimer: &mut Reclaimer<'_>,
     id: PoolId,
-    active: &ActivePools,
+    active: &mut Option<ActivePools>,
     budget: &mut usize,
     out: &mut Applied,
 ) {
@@ -200,9 +190,11 @@ fn sweep(
         }
         if lease.state == LeaseState::Free {
             free.push(lease.prefix);
-        } else if let Some(successor) =
-            successor_of(reclaimer.pools, active, &lease.without_extra())
-        {
+            continue;
+        }
+
+        let active = active.get_or_insert_with(|| active_pools(reclaimer.cluster, reclaimer.pools));
+        if let Some(successor) = successor_of(reclaimer.pools, active, &lease.without_extra()) {
             inherited.push((lease.prefix, successor));
         }
     }
@@ -297,7 +289,7 @@ fn shrink_extent(
         .and_then(|n| n.pool(id).zip(n.wire_pool(id)));
     if let Some((pool, wire)) = network {
         state.pool = Arc::new(pool.clone());
-        state.wire = wire.clone();
+        *state.wire = wire.clone();
         state.truncated = None;
     }
 }

@@ -205,7 +205,7 @@ pub(super) fn is_unchanged(
         && state.unacked.is_some()
         && !state.is_unsettled()
         && *state.pool == *pool
-        && state.wire == *wire
+        && *state.wire == *wire
 }
 
 /// Updates a stored pool's configuration within the same generation.
@@ -255,7 +255,7 @@ pub(super) fn reshape(
     }
 
     state.pool = Arc::new(stored);
-    state.wire = stored_wire;
+    *state.wire = stored_wire;
     let earlier_max = if stores_longest_lifetime(cluster) {
         state.valid_max
     } else {
