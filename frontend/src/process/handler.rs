@@ -291,6 +291,12 @@ impl EngineHandler {
                 FromSession::Message(message) => {
                     budget = budget.saturating_sub(record_count(&message));
                     self.apply_message(now, message, out);
+
+                    // Applying a network visits every pool, and so does the next scan. Packets go in between.
+                    if self.was_notified(&Notification::Network) {
+                        budget = 0;
+                        self.scan_due = now + SCAN_INTERVAL;
+                    }
                 }
             }
         }

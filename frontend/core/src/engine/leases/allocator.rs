@@ -333,7 +333,7 @@ impl Allocator<'_> {
         }
     }
 
-    /// Whether a range of this pool may be granted soon.
+    /// Whether a range of this pool may be granted soon. A pool that has yet to be added is about to request some.
     fn may_be_granted(&self, now: LocalTime, pool: PoolId) -> bool {
         self.session.is_connected()
             && self.session.is_in_service()
@@ -341,7 +341,7 @@ impl Allocator<'_> {
                 .table
                 .ranges()
                 .pool(pool)
-                .is_some_and(|ranges| ranges.demand.may_be_granted(now))
+                .is_none_or(|ranges| ranges.demand.may_be_granted(now))
     }
 
     /// Whether a lease from this pool depends only on the store's response to a request for ranges.
@@ -352,7 +352,7 @@ impl Allocator<'_> {
                 .table
                 .ranges()
                 .pool(pool)
-                .is_some_and(|ranges| ranges.demand.is_grant_pending())
+                .is_none_or(|ranges| ranges.demand.is_grant_pending())
     }
 
     /// Picks a slot of this kind from a pool's ranges.

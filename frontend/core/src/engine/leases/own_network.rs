@@ -149,14 +149,9 @@ impl OwnNetwork {
             .filter_map(|position| pools.get(*position))
     }
 
-    /// All of this frontend's pools, each with its special addresses.
-    pub(super) fn pools_with_special_addresses(
-        &self,
-    ) -> impl Iterator<Item = (&Pool, SpecialAddresses)> {
-        self.pools().map(|pool| {
-            let on_link = self.link(pool.link).map_or(&[][..], |link| &link.prefixes);
-            (pool, SpecialAddresses::of(pool, on_link))
-        })
+    pub(super) fn special_addresses(&self, pool: &Pool) -> SpecialAddresses {
+        let on_link = self.link(pool.link).map_or(&[][..], |link| &link.prefixes);
+        SpecialAddresses::of(pool, on_link)
     }
 
     /// Whether this pool is configured and includes this prefix.

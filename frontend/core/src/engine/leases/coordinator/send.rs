@@ -19,6 +19,8 @@ impl Leases {
     /// Call this after every change and at [`Leases::next_deadline`]. `now` must be read before the messages are
     /// passed to the connection.
     pub(crate) fn drain(&mut self, now: LocalTime, out: &mut Vec<ToStore>) {
+        self.table
+            .add_pools(self.session.epoch(), self.session.is_loaded());
         self.table.work();
         self.table.release_kept(&self.session, now, KEPT_PER_TICK);
 

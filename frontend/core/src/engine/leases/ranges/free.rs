@@ -8,70 +8,61 @@ use std::collections::{BTreeSet, BinaryHeap};
 /// ranges.
 const CANDIDATES_MAX: usize = 256;
 
-/// A hierarchical bitmap that finds the next free slot in constant time, however full it is.
-///
-/// Level 0 has one bit per slot. Each higher bit is set if the 64-bit word below it is non-zero. 2^16 slots need
-/// three levels and 8.3 KiB.
-pub(super) struct FreeMap {
-    /// The levels that have more than one word. Most maps are for a few slots, and allocate nothing.
-    lower: Box<[Vec<u64>]>,
-    top: u64,
-    len: u32,
-    free: u32,
+/// A bitmap that finds the next free slot in constant time, however full it is.
+pub(super) enum FreeMap {
+    /// Most maps are for a few slots, and allocate nothing.
+    Word {
+        bits: u64,
+        len: u8,
+    },
+    Levels(Box<Levels>),
+}
+
+/// Level 0 has one bit per slot. Each higher bit is set if the 64-bit word below it is non-zero, and the highest level
+/// is a single word. 2^16 slots need three levels and 8.3 KiB.
+pub(super) struct Levels {
+    words: Vec<Vec<u64>>,
+    len: usize,
+    free: usize,
 }
 
 impl FreeMap {
     /// A map of `len` slots, either all free or none.
     pub(super) fn new(len: usize, all_free: bool) -> Self {
-        let mut levels = Vec::new();
-        let mut bits = len;
-        loop {
-            let words = bits.div_ceil(64).max(1);
-            let mut level = vec![if all_free { u64::MAX } else { 0 }; words];
-
-            // The unused bits of the last word must not look like free slots.
-            let spare = words * 64 - bits;
-            if all_free && let Some(last) = level.last_mut() {
-                *last = u64::MAX
-                    .checked_shr(u32::try_from(spare).unwrap_or(64))
-                    .unwrap_or(0);
-            }
-            levels.push(level);
-            if words == 1 {
-                break;
-            }
-            bits = words;
-        }
-
-        let top = levels.pop().map_or(0, |level| level[0]);
-        let len = u32::try_from(len)
-            .expect("a map is for the slots of one range, or the ranges of one pool");
-        Self {
-            lower: levels.into(),
-            top,
-            len,
-            free: if all_free { len } else { 0 },
-        }
-    }
-
-    fn level(&self, height: usize) -> &[u64] {
-        match self.lower.get(height) {
-            Some(level) => level,
-            None => std::slice::from_ref(&self.top),
+        match u8::try_from(len) {
+            Ok(short @ ..=64) => Self::Word {
+                bits: if all_free { low_bits(len) } else { 0 },
+                len: short,
+            },
+            _ => Self::Levels(Box::new(Levels::new(len, all_free))),
         }
     }
 
     /// How many slots are free.
     pub(super) fn free(&self) -> usize {
-        self.free as usize
+        match self {
+            Self::Word { bits, .. } => bits.count_ones() as usize,
+            Self::Levels(levels) => levels.free,
+        }
     }
 
     pub(super) fn len(&self) -> usize {
-        self.len as usize
+        match self {
+            Self::Word { len, .. } => usize::from(*len),
+            Self::Levels(levels) => levels.len,
+        }
     }
 
     pub(super) fn is_free(&self, slot: usize) -> bool {
-        slot < self.len() && self.level(0)[slot / 64] & (1 << (slot % 64)) != 0
+        if slot >= self.len() {
+            return false;
+        }
+
+        let word = match self {
+            Self::Word { bits, .. } => *bits,
+            Self::Levels(levels) => levels.words[0][slot / 64],
+        };
+        word & (1 << (slot % 64)) != 0
     }
 
     /// Marks one slot as free or not; returns whether that changed anything. Slots past the end are never free.
@@ -80,27 +71,9 @@ impl FreeMap {
             return false;
         }
 
-        let mut at = slot;
-        let lower = self.lower.iter_mut().map(Vec::as_mut_slice);
-        for level in lower.chain([std::slice::from_mut(&mut self.top)]) {
-            let word = &mut level[at / 64];
-            let before = *word;
-            if free {
-                *word |= 1 << (at % 64);
-            } else {
-                *word &= !(1 << (at % 64));
-            }
-            // The bit of the next level changes only when this word becomes zero or stops being zero.
-            if (before == 0) == (*word == 0) {
-                break;
-            }
-            at /= 64;
-        }
-
-        if free {
-            self.free += 1;
-        } else {
-            self.free -= 1;
+        match self {
+            Self::Word { bits, .. } => *bits ^= 1 << slot,
+            Self::Levels(levels) => levels.change(slot, free),
         }
         true
     }
@@ -127,15 +100,67 @@ impl FreeMap {
 
     /// The first free slot at or after `start`.
     pub(super) fn first_from(&self, start: usize) -> Option<usize> {
-        // Climb until a word has a set bit at or after the position, then follow the lowest set
-        // bits back down.
+        match self {
+            Self::Word { bits, .. } => {
+                let later = bits & !low_bits(start);
+                (later != 0).then_some(later.trailing_zeros() as usize)
+            }
+            Self::Levels(levels) => levels.first_from(start),
+        }
+    }
+}
+
+impl Levels {
+    fn new(len: usize, all_free: bool) -> Self {
+        let mut words = Vec::new();
+        let mut bits = len;
+        while bits > 1 {
+            let count = bits.div_ceil(64);
+            let mut level = vec![0; count];
+            if all_free {
+                level.fill(u64::MAX);
+                // The unused bits of the last word must not look like free slots.
+                level[count - 1] = low_bits(bits - (count - 1) * 64);
+            }
+            words.push(level);
+            bits = count;
+        }
+
+        let free = if all_free { len } else { 0 };
+        Self { words, len, free }
+    }
+
+    /// Gives a slot the state that it does not have yet.
+    fn change(&mut self, slot: usize, free: bool) {
+        let mut at = slot;
+        for level in &mut self.words {
+            let word = &mut level[at / 64];
+            let before = *word;
+            *word ^= 1 << (at % 64);
+
+            // The bit of the next level changes only when this word becomes zero or stops being zero.
+            if (before == 0) == (*word == 0) {
+                break;
+            }
+            at /= 64;
+        }
+
+        if free {
+            self.free += 1;
+        } else {
+            self.free -= 1;
+        }
+    }
+
+    fn first_from(&self, start: usize) -> Option<usize> {
+        // Climb until a word has a set bit at or after the position, then follow the lowest set bits back down.
         let mut at = start;
-        for height in 0..=self.lower.len() {
+        for (height, level) in self.words.iter().enumerate() {
             let word = at / 64;
-            let bits = self.level(height).get(word)? & (u64::MAX << (at % 64));
+            let bits = level.get(word)? & (u64::MAX << (at % 64));
             if bits != 0 {
                 let mut found = word * 64 + bits.trailing_zeros() as usize;
-                for below in self.lower[..height].iter().rev() {
+                for below in self.words[..height].iter().rev() {
                     found = found * 64 + below[found].trailing_zeros() as usize;
                 }
                 return Some(found);
@@ -143,6 +168,15 @@ impl FreeMap {
             at = word + 1;
         }
         None
+    }
+}
+
+/// A word in which the lowest `count` bits are set.
+fn low_bits(count: usize) -> u64 {
+    if count < 64 {
+        (1 << count) - 1
+    } else {
+        u64::MAX
     }
 }
 
@@ -286,13 +320,15 @@ mod tests {
     proptest! {
         #[test]
         fn a_free_map_agrees_with_a_set(
-            len in 1usize..5000,
+            len in prop_oneof![1usize..70, 1usize..5000],
             all_free in any::<bool>(),
             steps in proptest::collection::vec((0usize..5200, any::<bool>(), 0usize..5000), 1..200),
         ) {
             let mut map = FreeMap::new(len, all_free);
             let mut set: BTreeSet<usize> = if all_free { (0..len).collect() } else { BTreeSet::new() };
             for (slot, free, start) in steps {
+                // A few slots lie past the end.
+                let slot = slot % (len + 2);
                 let changes = slot < len && set.contains(&slot) != free;
                 prop_assert_eq!(map.set(slot, free), changes);
                 if changes && free { set.insert(slot); }

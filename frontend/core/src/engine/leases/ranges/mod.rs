@@ -9,6 +9,7 @@ mod hinted;
 mod owned;
 mod pool;
 mod pool_queue;
+mod positions;
 mod requests;
 mod reserve;
 mod returns;
@@ -38,6 +39,8 @@ const SCAN_BUDGET: u64 = 8192;
 const SLOTS_PER_VISIT: u64 = 16;
 /// Removed pools that are freed per call.
 const POOLS_FREED_MAX: usize = 128;
+/// After a change that concerns all pools, this many are added or checked per call. Thousands would delay packets.
+pub(super) const POOLS_PER_STEP: usize = 1024;
 /// A batch requests or returns about this many ranges at most. The store needs a few milliseconds for them.
 pub(super) const RANGES_PER_BATCH: usize = 1024;
 
@@ -59,10 +62,14 @@ pub(super) struct Ranges {
     infos: RangeMap<RangeInfo>,
     /// Boxed, because a half-empty node of the tree would waste the space of several pools.
     pools: BTreeMap<PoolId, Box<PoolRanges>>,
+    /// Configured pools that are not in `pools` yet. Nothing is assigned from them, but `infos` has their ranges.
+    to_add: VecDeque<PoolId>,
     /// Pools that may have ranges to scan for free slots.
     to_scan: BTreeSet<PoolId>,
     /// Pools whose demand may have changed.
     to_check: RefCell<BTreeSet<PoolId>>,
+    /// The demand of this and all later pools may have changed too.
+    check_from: Option<PoolId>,
     /// Pools that need ranges now, and those that will ask again later.
     due: PoolQueue<Urgency>,
     retries: PoolQueue<LocalTime>,
@@ -74,7 +81,7 @@ pub(super) struct Ranges {
     next_return_check: LocalTime,
     /// Pools with kept slots, by when the next affinity expires.
     kept: PoolQueue<ClusterTime>,
-    /// Pools whose [`Supply`] needs recomputing.
+    /// Pools whose [`Supply`] must be recomputed before it is used.
     outdated: BTreeSet<PoolId>,
     /// Removed pools. Freeing the memory of thousands at once would delay packets.
     removed: VecDeque<Box<PoolRanges>>,
@@ -128,53 +135,76 @@ impl Ranges {
             .map(|(range, _)| range)
     }
 
-    /// Applies a new configuration of this frontend's pools.
+    /// Applies a new configuration of this frontend's pools. New pools are only queued for [`Ranges::add_pool`].
     pub(super) fn configure<'a>(
         &mut self,
-        pools: impl Iterator<Item = (&'a Pool, SpecialAddresses)>,
+        pools: impl Iterator<Item = &'a Pool>,
+        special_addresses: impl Fn(&Pool) -> SpecialAddresses,
         me: Epoch,
         loaded: bool,
     ) {
+        self.to_add.clear();
         let mut configured = Vec::new();
-        for (pool, special) in pools {
+        for pool in pools {
             configured.push(pool.id);
-            if let Some(ranges) = self.pools.get_mut(&pool.id)
-                && ranges.matches_config(pool, &special)
-            {
-                ranges.demand.reconfigure(pool);
+            let Some(ranges) = self.pools.get_mut(&pool.id) else {
+                self.to_add.push_back(pool.id);
                 continue;
-            }
-
-            // A pool keeps its ranges if it is resized, changed or re-added, but they are rescanned for free and kept
-            // slots.
-            let mut ranges = match self.pools.remove(&pool.id) {
-                Some(ranges) => (*ranges).reconfigured(pool, special),
-                None => PoolRanges::new(pool, special),
             };
-            for (id, info) in self.infos.range(range_map::pool_from(pool.id, 0)) {
-                if info.is_owned_by(me) {
-                    ranges.add(id.index, false, loaded);
-                    ranges.suspend(id.index, info.unconfirmed);
-                    if info.replaced {
-                        ranges.mark_replaced(id.index);
-                    }
-                }
-            }
-            self.pools.insert(pool.id, Box::new(ranges));
-            self.to_scan.insert(pool.id);
-            if loaded {
-                self.outdated.insert(pool.id);
+
+            let special = special_addresses(pool);
+            if ranges.matches_config(pool, &special) {
+                ranges.demand.reconfigure(pool);
+            } else {
+                self.add_pool(pool, special, me, loaded);
             }
         }
-
-        // Removed pools leave the queues when they are checked.
         self.check_all();
 
         configured.sort_unstable();
         let removed = self
             .pools
             .extract_if(.., |id, _| configured.binary_search(id).is_err());
-        self.removed.extend(removed.map(|(_, ranges)| ranges));
+        for (id, ranges) in removed {
+            // It leaves the queues when it is checked.
+            self.to_check.get_mut().insert(id);
+            self.removed.push_back(ranges);
+        }
+    }
+
+    pub(super) fn next_pool_to_add(&mut self) -> Option<PoolId> {
+        self.to_add.pop_front()
+    }
+
+    /// Starts using a pool, or its new settings. It keeps its ranges if it was resized, changed or re-added, but they
+    /// are rescanned for free and kept slots.
+    pub(super) fn add_pool(
+        &mut self,
+        pool: &Pool,
+        special: SpecialAddresses,
+        me: Epoch,
+        loaded: bool,
+    ) {
+        let mut ranges = match self.pools.remove(&pool.id) {
+            Some(ranges) => (*ranges).reconfigured(pool, special),
+            None => PoolRanges::new(pool, special),
+        };
+        for (id, info) in self.infos.range(range_map::pool_from(pool.id, 0)) {
+            if info.is_owned_by(me) {
+                ranges.add(id.index, false, loaded);
+                ranges.suspend(id.index, info.unconfirmed);
+                if info.replaced {
+                    ranges.mark_replaced(id.index);
+                }
+            }
+        }
+
+        self.pools.insert(pool.id, Box::new(ranges));
+        self.to_scan.insert(pool.id);
+        self.to_check.get_mut().insert(pool.id);
+        if loaded {
+            self.outdated.insert(pool.id);
+        }
     }
 
     /// Applies the store's record of a range. Returns whether the range is new to this session.
@@ -277,35 +307,36 @@ impl Ranges {
         for pool in self.pools.values_mut() {
             pool.change_all(OwnedRange::finish_load);
         }
-        self.to_scan.extend(self.pools.keys());
-        self.outdated.extend(self.pools.keys());
+        self.to_scan = self.pools.keys().copied().collect();
+        self.outdated = self.to_scan.clone();
+        self.check_all();
     }
 
-    /// Recomputes the [`Supply`] of each pool whose ranges have changed.
-    fn refresh_supply(&mut self) {
-        for id in std::mem::take(&mut self.outdated) {
-            let Some(pool) = self.pools.get_mut(&id) else {
-                continue;
-            };
-
-            let span = range_map::pool_from(id, 0);
-            let ranges = self.infos.count(span.clone(), |info| !info.owner.is_none());
-            let closed = self
-                .infos
-                .count(span, |info| !info.owner.is_none() && info.closed);
-
-            let left = pool
-                .geometry
-                .last_range_index()
-                .saturating_add(1)
-                .saturating_sub(ranges);
-            let ungranted = left.saturating_mul(1 << pool.geometry.range_bits());
-            pool.demand.reserve.supply = Supply {
-                ungranted,
-                is_largely_closed: pool.geometry.is_largely_closed(closed),
-            };
-            self.to_check.get_mut().insert(id);
+    /// Recomputes the [`Supply`] of a pool if its ranges have changed.
+    fn refresh_supply(&mut self, id: PoolId) {
+        if !self.outdated.remove(&id) {
+            return;
         }
+        let Some(pool) = self.pools.get_mut(&id) else {
+            return;
+        };
+
+        let span = range_map::pool_from(id, 0);
+        let ranges = self.infos.count(span.clone(), |info| !info.owner.is_none());
+        let closed = self
+            .infos
+            .count(span, |info| !info.owner.is_none() && info.closed);
+
+        let left = pool
+            .geometry
+            .last_range_index()
+            .saturating_add(1)
+            .saturating_sub(ranges);
+        let ungranted = left.saturating_mul(1 << pool.geometry.range_bits());
+        pool.demand.reserve.supply = Supply {
+            ungranted,
+            is_largely_closed: pool.geometry.is_largely_closed(closed),
+        };
     }
 
     /// Scans a bounded number of slots in previously owned ranges.
@@ -331,8 +362,9 @@ impl Ranges {
         }
     }
 
-    pub(super) fn is_scanning(&self) -> bool {
-        !self.to_scan.is_empty() || !self.removed.is_empty()
+    /// Whether pools are waiting to be added, scanned or freed.
+    pub(super) fn has_work(&self) -> bool {
+        !self.to_add.is_empty() || !self.to_scan.is_empty() || !self.removed.is_empty()
     }
 
     /// Records a change in a prefix's vacancy.
@@ -371,8 +403,7 @@ impl Ranges {
     }
 
     fn check_all(&mut self) {
-        let mut all = self.pools.keys().copied().collect();
-        self.to_check.get_mut().append(&mut all);
+        self.check_from = Some(PoolId(0));
     }
 
     /// This session's ranges.
@@ -439,10 +470,12 @@ impl Ranges {
         }
     }
 
-    /// Drops all ranges at the end of a session.
-    pub(super) fn reset<'a>(&mut self, pools: impl Iterator<Item = (&'a Pool, SpecialAddresses)>) {
-        *self = Self::default();
-        self.configure(pools, Epoch::NONE, false);
+    /// Drops all ranges at the end of a session, and queues the pools for [`Ranges::add_pool`].
+    pub(super) fn reset<'a>(&mut self, pools: impl Iterator<Item = &'a Pool>) {
+        *self = Self {
+            to_add: pools.map(|pool| pool.id).collect(),
+            ..Self::default()
+        };
     }
 
     pub(super) fn pools(&self) -> impl Iterator<Item = (PoolId, &PoolRanges)> {

@@ -69,7 +69,7 @@ enum Readiness {
     /// The range had a previous owner, and the leases are not loaded yet.
     AwaitingLoad,
     /// Being scanned; holds the next offset.
-    Scanning(u32),
+    Scanning(u16),
     Ready,
 }
 
@@ -83,7 +83,8 @@ enum Slots {
 /// A range granted to this session. A site with thousands of small pools has a million of them.
 pub(super) struct OwnedRange {
     first: u64,
-    last: u64,
+    /// The number of slots minus one.
+    last_offset: u32,
     readiness: Readiness,
     /// A load is in progress and may show that the range has changed owner.
     suspended: bool,
@@ -132,7 +133,7 @@ impl OwnedRange {
 
         Some(Self {
             first,
-            last,
+            last_offset: u32::try_from(size).ok()?,
             readiness,
             suspended: false,
             replaced: false,
@@ -193,6 +194,7 @@ impl OwnedRange {
         budget: u64,
         vacancy: &dyn Fn(Prefix) -> Vacancy,
     ) -> u64 {
+        let size = self.size();
         let Readiness::Scanning(from) = self.readiness else {
             return 0;
         };
@@ -203,7 +205,7 @@ impl OwnedRange {
         };
 
         let from = u64::from(from);
-        let to = (from + budget).min(self.last - self.first + 1);
+        let to = (from + budget).min(size);
         for slot in from..to {
             let offset = usize::try_from(slot).unwrap_or(usize::MAX);
             let found = vacancy(geometry.prefix_at(self.first + slot));
@@ -216,8 +218,8 @@ impl OwnedRange {
             }
         }
 
-        self.readiness = match u32::try_from(to) {
-            Ok(next) if to <= self.last - self.first => Readiness::Scanning(next),
+        self.readiness = match u16::try_from(to) {
+            Ok(next) if to < size => Readiness::Scanning(next),
             _ => Readiness::Ready,
         };
         to - from
@@ -225,7 +227,7 @@ impl OwnedRange {
 
     /// Number of slots.
     pub(super) fn size(&self) -> u64 {
-        (self.last - self.first).saturating_add(1)
+        u64::from(self.last_offset) + 1
     }
 
     /// The slots that count when the frontend decides whether it needs more ranges.
@@ -264,6 +266,12 @@ impl OwnedRange {
     /// The first slot.
     pub(super) fn first(&self) -> u64 {
         self.first
+    }
+
+    /// `None` if the slot is not in this range.
+    fn offset_of(&self, slot: u64) -> Option<u64> {
+        slot.checked_sub(self.first)
+            .filter(|offset| *offset < self.size())
     }
 
     /// When the next kept slot has to be checked.
@@ -308,11 +316,10 @@ impl OwnedRange {
         slot: u64,
         (before, now): (Vacancy, Vacancy),
     ) {
-        if slot < self.first || slot > self.last {
+        let Some(offset) = self.offset_of(slot) else {
             return;
-        }
+        };
 
-        let offset = slot - self.first;
         match &mut self.slots {
             Slots::Dense(map, kept) => {
                 let offset = usize::try_from(offset).unwrap_or(usize::MAX);
@@ -341,11 +348,10 @@ impl OwnedRange {
         special: &SpecialAddresses,
         slot: u64,
     ) -> bool {
-        if slot < self.first || slot > self.last {
+        let Some(offset) = self.offset_of(slot) else {
             return false;
-        }
+        };
 
-        let offset = slot - self.first;
         self.is_ready()
             && match &self.slots {
                 Slots::Dense(map, kept) => usize::try_from(offset).is_ok_and(|o| {
@@ -389,7 +395,6 @@ impl OwnedRange {
                 None
             }
             Slots::Sparse { .. } => {
-                let last = self.last - self.first;
                 let is_eligible = |found: Vacancy| {
                     found.is_free() && (kind == SlotKind::Kept || !(check.is_kept)(found))
                 };
@@ -397,7 +402,7 @@ impl OwnedRange {
                 let step = start.rotate_left(32) | 1;
                 (0..SPARSE_TRIES)
                     .map(|n| start.wrapping_add(n.wrapping_mul(step)))
-                    .map(|h| if last == u64::MAX { h } else { h % (last + 1) })
+                    .map(|hash| hash % self.size())
                     .map(|offset| geometry.prefix_at(self.first + offset))
                     .find(|prefix| {
                         !special.contains(*prefix) && is_eligible((check.vacancy)(*prefix))

@@ -7,11 +7,12 @@
 use super::demand::{Demand, Stock};
 use super::free::RangesWithRoom;
 use super::owned::{DENSE_BITS_MAX, OwnedRange, SlotCheck, SlotKind, Vacancy};
+use super::positions::Positions;
 use super::special_addresses::SpecialAddresses;
 use leasehold_model::pool::{Geometry, Pool};
 use leasehold_proto::time::{ClusterTime, LocalTime};
 use leasehold_proto::types::Prefix;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// How many ranges are tried for one lease. If the ranges have maps, the first one has a free slot.
@@ -50,7 +51,7 @@ pub(in crate::engine::leases) struct PoolRanges {
     in_order: bool,
     affinity: Duration,
     /// The position in `owned` of each range, by range index.
-    by_index: BTreeMap<u64, usize>,
+    by_index: Positions,
     owned: Vec<Option<OwnedRange>>,
     /// Unused positions in `owned`.
     vacant: Vec<usize>,
@@ -75,7 +76,7 @@ impl PoolRanges {
             special,
             in_order: pool.in_order,
             affinity: pool.affinity,
-            by_index: BTreeMap::new(),
+            by_index: Positions::default(),
             owned: Vec::new(),
             vacant: Vec::new(),
             common: RangesWithRoom::new(pool.in_order),
@@ -101,7 +102,7 @@ impl PoolRanges {
 
     /// How many ranges are owned.
     pub(in crate::engine::leases) fn count(&self) -> u64 {
-        self.by_index.len() as u64
+        (self.owned.len() - self.vacant.len()) as u64
     }
 
     /// How many slots the owned ranges have.
@@ -147,8 +148,8 @@ impl PoolRanges {
 
     /// The usable ranges, with their range indexes.
     pub(super) fn usable(&self) -> impl Iterator<Item = (u64, &OwnedRange)> {
-        let at = |(range_index, position): (&u64, &usize)| {
-            Some((*range_index, self.owned.get(*position)?.as_ref()?))
+        let at = |(range_index, position): (u64, usize)| {
+            Some((range_index, self.owned.get(position)?.as_ref()?))
         };
         self.by_index
             .iter()
@@ -209,7 +210,7 @@ impl PoolRanges {
 
     /// Adds a granted range. Returns false if it is already owned, or lies past the end of the pool.
     pub(super) fn add(&mut self, range_index: u64, fresh: bool, loaded: bool) -> bool {
-        if self.by_index.contains_key(&range_index) {
+        if self.by_index.get(range_index).is_some() {
             return false;
         }
         let Some(range) =
@@ -242,8 +243,8 @@ impl PoolRanges {
 
     /// Sets whether a range must wait for the load to confirm it.
     pub(super) fn suspend(&mut self, range_index: u64, suspended: bool) {
-        if let Some(position) = self.by_index.get(&range_index) {
-            self.change(*position, |range, _, _| range.suspend(suspended));
+        if let Some(position) = self.by_index.get(range_index) {
+            self.change(position, |range, _, _| range.suspend(suspended));
         }
     }
 
@@ -252,13 +253,13 @@ impl PoolRanges {
         let last = self.geometry.last_range_index();
         let is_spare =
             !self.demand.is_scarce() && (range_index <= last / 2 || last >= AMPLE_RANGES);
-        if is_spare && let Some(position) = self.by_index.get(&range_index) {
-            self.change(*position, |range, _, _| range.mark_replaced());
+        if is_spare && let Some(position) = self.by_index.get(range_index) {
+            self.change(position, |range, _, _| range.mark_replaced());
         }
     }
 
     pub(super) fn remove(&mut self, range_index: u64) {
-        let Some(position) = self.by_index.remove(&range_index) else {
+        let Some(position) = self.by_index.remove(range_index) else {
             return;
         };
         if let Some(range) = self.owned.get_mut(position).and_then(Option::take) {
@@ -275,7 +276,7 @@ impl PoolRanges {
     }
 
     fn at_slot(&self, slot: u64) -> Option<(usize, &OwnedRange)> {
-        let position = *self.by_index.get(&self.geometry.range_index_of(slot))?;
+        let position = self.by_index.get(self.geometry.range_index_of(slot))?;
         Some((position, self.owned.get(position)?.as_ref()?))
     }
 
@@ -371,7 +372,7 @@ impl PoolRanges {
     fn first_position(&self, kind: SlotKind, start_at: SearchStart) -> usize {
         if let Some((index, offers)) = start_at.preferred
             && !start_at.has_declined
-            && let Some(&position) = self.by_index.get(&index)
+            && let Some(position) = self.by_index.get(index)
             && let Some(Some(range)) = self.owned.get(position)
             && range.room(kind) > offers.saturating_mul(SLOTS_PER_OFFER)
         {

@@ -5,10 +5,10 @@
 //! examined only when its demand may have changed.
 
 use super::demand::Urgency;
-use super::{RANGES_PER_BATCH, Ranges};
+use super::{POOLS_PER_STEP, RANGES_PER_BATCH, Ranges};
 use leasehold_model::session::RangeRequest;
 use leasehold_proto::time::LocalTime;
-use leasehold_proto::types::UpdateSeq;
+use leasehold_proto::types::{PoolId, UpdateSeq};
 
 impl Ranges {
     /// Whether any pool needs ranges now. `in_flight` is the number of ranges that unanswered batches request.
@@ -68,19 +68,28 @@ impl Ranges {
 
     /// The earliest retry time among pools that need ranges. Those that only wait for room are sent after a response.
     pub(in crate::engine::leases) fn next_retry(&self) -> Option<LocalTime> {
+        // A check of all pools that has started continues at once.
+        if self.check_from > Some(PoolId(0)) {
+            return Some(LocalTime::ZERO);
+        }
         self.retries.first()
     }
 
     /// Queues each pool whose demand may have changed, for now or for its retry time.
     fn check_demand(&mut self, now: LocalTime) {
-        self.refresh_supply();
-
         let to_check = self.to_check.get_mut();
         while let Some(id) = self.retries.pop_up_to(now) {
             to_check.insert(id);
         }
 
-        while let Some(id) = to_check.pop_first() {
+        if let Some(from) = self.check_from {
+            let mut later = self.pools.range(from..).map(|(id, _)| *id);
+            to_check.extend(later.by_ref().take(POOLS_PER_STEP));
+            self.check_from = later.next();
+        }
+
+        while let Some(id) = self.to_check.get_mut().pop_first() {
+            self.refresh_supply(id);
             let pool = self.pools.get(&id);
             let urgency = pool.and_then(|pool| pool.demand.urgency(now, pool.stock()));
             let retry_at = match pool {

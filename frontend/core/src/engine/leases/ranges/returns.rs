@@ -106,7 +106,6 @@ impl Ranges {
         &mut self,
         now: LocalTime,
     ) -> BTreeSet<PoolId> {
-        self.refresh_supply();
         self.asked_to_return.retain(|id| {
             let request = self.pools.get(id).and_then(|pool| pool.return_request);
             request.is_some_and(|request| now < request.until)
@@ -114,14 +113,19 @@ impl Ranges {
 
         // Each check continues where the last one stopped, so that its cost does not grow with the
         // number of pools.
+        let mut later = self.pools.range(self.idle_cursor..).map(|(id, _)| *id);
+        let visited: Vec<PoolId> = later.by_ref().take(POOLS_PER_CHECK).collect();
+        self.idle_cursor = later.next().unwrap_or(PoolId(0));
+
         let mut found = self.asked_to_return.clone();
-        let mut pools = self.pools.range(self.idle_cursor..);
-        for (id, pool) in pools.by_ref().take(POOLS_PER_CHECK) {
-            if pool.demand.idle(now, pool.stock()) > 0 {
-                found.insert(*id);
+        for id in visited {
+            self.refresh_supply(id);
+            if let Some(pool) = self.pool(id)
+                && pool.demand.idle(now, pool.stock()) > 0
+            {
+                found.insert(id);
             }
         }
-        self.idle_cursor = pools.next().map_or(PoolId(0), |(id, _)| *id);
         found
     }
 
@@ -137,6 +141,7 @@ impl Ranges {
             if chosen.len() >= RANGES_PER_BATCH {
                 break;
             }
+            self.refresh_supply(id);
             let Some(pool) = self.pools.get_mut(&id) else {
                 continue;
             };

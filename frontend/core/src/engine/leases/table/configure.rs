@@ -6,10 +6,11 @@
 
 use super::LeaseTable;
 use crate::engine::leases::own_network::OwnNetwork;
+use crate::engine::leases::ranges::POOLS_PER_STEP;
 use crate::engine::leases::records::Record;
 use crate::engine::leases::session::Session;
 use leasehold_model::network::Network;
-use leasehold_proto::types::{PoolId, RelationshipId};
+use leasehold_proto::types::{Epoch, PoolId, RelationshipId};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -25,16 +26,31 @@ impl LeaseTable {
         self.records.count_ports(self.network.all_limits());
         self.records.identify_by_lines(&network.links);
         self.ranges.configure(
-            self.network.pools_with_special_addresses(),
+            self.network.pools(),
+            |pool| self.network.special_addresses(pool),
             session.epoch(),
             session.is_loaded(),
         );
+        self.add_pools(session.epoch(), session.is_loaded());
 
         if !session.is_loaded() {
             self.drop_stale_joined_leases(session, before.own_relationships());
         }
         if !self.network.has_same_pools(&before) {
             self.move_all_to_successors(&before);
+        }
+    }
+
+    /// Starts using the next few of the configuration's new pools.
+    pub(in crate::engine::leases) fn add_pools(&mut self, me: Epoch, loaded: bool) {
+        for _ in 0..POOLS_PER_STEP {
+            let Some(id) = self.ranges.next_pool_to_add() else {
+                return;
+            };
+            if let Some(pool) = self.network.pool(id) {
+                let special = self.network.special_addresses(pool);
+                self.ranges.add_pool(pool, special, me, loaded);
+            }
         }
     }
 

@@ -8,6 +8,7 @@
 use super::LeaseTable;
 use crate::engine::leases::session::Session;
 use leasehold_proto::time::LocalTime;
+use leasehold_proto::types::Epoch;
 use std::ops::Range;
 use std::time::Duration;
 
@@ -32,8 +33,8 @@ impl LeaseTable {
         }
 
         self.dirty.clear();
-        self.ranges
-            .reset(self.network.pools_with_special_addresses());
+        self.ranges.reset(self.network.pools());
+        self.add_pools(Epoch::NONE, false);
         self.sweep_from = None;
     }
 
@@ -56,21 +57,20 @@ impl LeaseTable {
     }
 
     /// Runs one step of background work: dropping unconfirmed records, freeing an old session's memory, counting
-    /// leases per port, indexing lines, and scanning previously owned ranges. Returns whether work remains.
-    pub(in crate::engine::leases) fn work(&mut self) -> bool {
+    /// leases per port, indexing lines, and scanning previously owned ranges.
+    pub(in crate::engine::leases) fn work(&mut self) {
         self.sweep();
         self.records.free_more();
         self.records.count_more_ports(SWEEP_BUDGET);
         self.records.index_more_lines(SWEEP_BUDGET);
         let records = &self.records;
         self.ranges.scan(&|prefix| records.vacancy(prefix));
-        self.has_work()
     }
 
     pub(in crate::engine::leases) fn has_work(&self) -> bool {
         self.sweep_from.is_some()
             || self.records.is_freeing()
-            || self.ranges.is_scanning()
+            || self.ranges.has_work()
             || self.records.is_counting_ports()
             || self.records.is_indexing_lines()
     }
