@@ -3,6 +3,7 @@
 mod failover;
 mod handover;
 mod model;
+mod optimised;
 mod provider;
 mod sabotage;
 mod simulation;

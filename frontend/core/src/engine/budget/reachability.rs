@@ -31,17 +31,22 @@ impl ReachabilityTracker {
             return false;
         }
 
-        // An outage that continues keeps its start time.
-        if matches!(self.state, Some(StoreReachability::Unreachable { .. })) {
-            return false;
-        }
-
-        let was_reached = self.state.is_some();
-        self.state = Some(StoreReachability::Unreachable {
+        let outage = |was_reached| StoreReachability::Unreachable {
             since: now,
             was_reached,
-        });
-        was_reached
+        };
+        match self.state {
+            // An outage that continues keeps its start time.
+            Some(StoreReachability::Unreachable { .. }) => false,
+            Some(StoreReachability::Reachable) => {
+                self.state = Some(outage(true));
+                true
+            }
+            None => {
+                self.state = Some(outage(false));
+                false
+            }
+        }
     }
 
     /// The latest state. Initially unreachable since time zero.
