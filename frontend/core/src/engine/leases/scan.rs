@@ -159,7 +159,10 @@ impl Scanner {
         let version = table.network().version();
         if now >= self.next_sample || version != self.sampled_version {
             self.next_sample = now + SAMPLE_INTERVAL;
-            self.sampled_version = version;
+            // Pools that have yet to be added get their first sample from a later call.
+            if !ranges.is_adding_pools() {
+                self.sampled_version = version;
+            }
             self.samples.retain(|id, _| ranges.pool(*id).is_some());
             for (id, pool) in ranges.pools() {
                 self.samples

@@ -172,6 +172,10 @@ impl Ranges {
         }
     }
 
+    pub(super) fn is_adding_pools(&self) -> bool {
+        !self.to_add.is_empty()
+    }
+
     pub(super) fn next_pool_to_add(&mut self) -> Option<PoolId> {
         self.to_add.pop_front()
     }
@@ -364,7 +368,7 @@ impl Ranges {
 
     /// Whether pools are waiting to be added, scanned or freed.
     pub(super) fn has_work(&self) -> bool {
-        !self.to_add.is_empty() || !self.to_scan.is_empty() || !self.removed.is_empty()
+        self.is_adding_pools() || !self.to_scan.is_empty() || !self.removed.is_empty()
     }
 
     /// Records a change in a prefix's vacancy.

@@ -181,3 +181,21 @@ fn pool_that_is_removed_before_it_is_added_requests_nothing() {
     }
     assert_eq!(asked, [PoolId(1), PoolId(2)].into());
 }
+
+#[test]
+fn demand_is_sampled_as_soon_as_a_late_pool_is_added() {
+    let mut fx = site(1);
+    let mut network = Network::clone(&network_of(MANY_POOLS));
+    network.version = 2;
+    fx.entry(vec![StoreEvent::Network(Arc::new(network))]);
+    fx.leases.scan(fx.now());
+
+    for _ in 0..20 {
+        fx.drain();
+    }
+    fx.leases.scan(fx.now());
+
+    fx.ms += 1000;
+    let rate = fx.leases.lease_rate(fx.now(), LAST_POOL);
+    assert_eq!(rate.period.as_millis(), 1000);
+}
