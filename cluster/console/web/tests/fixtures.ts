@@ -41,7 +41,19 @@ export const test = base.extend<{ store: string }, { cluster: string; site: Site
   },
 });
 
-export const go = (page: Page, name: string) => page.getByRole("link", { name, exact: true }).click();
+/** Follows a link. A click alone can return while the previous page is still shown, which the next locator would match. */
+export async function go(page: Page, name: string) {
+  const link = page.getByRole("link", { name, exact: true });
+  const navigation = await link.evaluateHandle((anchor: HTMLAnchorElement) => {
+    if (anchor.href === location.href) return {};
+    return { finished: new Promise((resolve) => addEventListener("hashchange", resolve, { once: true })) };
+  });
+
+  await link.click();
+  await navigation.evaluate(async ({ finished }) => {
+    await finished;
+  });
+}
 
 export const press = (page: Page, name: string) => page.getByRole("button", { name, exact: true }).click();
 
