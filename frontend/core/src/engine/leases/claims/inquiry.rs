@@ -26,9 +26,6 @@ pub(super) const INQUIRIES_MAX: usize = 256;
 pub(super) enum Stage {
     Pending,
     Denied,
-    /// Denied, and the client has no other open inquiry. Its held messages are answered in this round, or once a
-    /// range is granted.
-    Decided,
 }
 
 #[derive(Debug)]

@@ -145,7 +145,7 @@ impl Claims {
         true
     }
 
-    /// Human-readable descriptions of a client's outstanding adoptions and inquiries.
+    /// Human-readable descriptions of a client's outstanding adoptions, inquiries and referrals.
     pub(super) fn describe_claims(
         &self,
         session: &Session,
@@ -195,7 +195,7 @@ impl Claims {
     /// Whether the range's owner or the store has denied promising this unrecorded lease to the IA.
     pub(crate) fn is_denied(&self, ia: IaRef<'_>, prefix: Prefix) -> bool {
         let state = self.inquiries.by_prefix.get(&prefix);
-        state.is_some_and(|state| state.stage != Stage::Pending && IaRef::of(&state.binding) == ia)
+        state.is_some_and(|state| state.stage == Stage::Denied && IaRef::of(&state.binding) == ia)
     }
 
     /// Completes an adoption that the store has decided.
@@ -241,7 +241,7 @@ impl Claims {
     }
 
     /// Emits [`Notification::Decided`] unless the client has another outstanding inquiry, adoption or referral.
-    fn notify_if_decided(&mut self, binding: &BindingKey, notifications: &mut Vec<Notification>) {
+    fn notify_if_decided(&self, binding: &BindingKey, notifications: &mut Vec<Notification>) {
         let link = binding.link;
         let duid = &binding.duid;
 
@@ -251,17 +251,13 @@ impl Claims {
             .chain(self.inquiries.referrals.pending(link, duid))
             .next()
             .is_some();
-        let states = self.inquiries.by_prefix.values_mut();
-        let theirs: Vec<&mut InquiryState> = states
-            .filter(|state| state.belongs_to(link, duid.as_bytes()))
-            .collect();
-        if is_waiting || theirs.iter().any(|state| state.stage == Stage::Pending) {
+        let mut inquiries = self.inquiries.by_prefix.values();
+        let is_inquiring = inquiries
+            .any(|state| state.stage == Stage::Pending && state.belongs_to(link, duid.as_bytes()));
+        if is_waiting || is_inquiring {
             return;
         }
 
-        for state in theirs {
-            state.stage = Stage::Decided;
-        }
         notifications.push(Notification::Decided {
             link,
             duid: duid.clone(),
