@@ -513,6 +513,8 @@ impl NameWriter<'_> {
         Some(())
     }
 
+    /// Handles an operator's request to send the DNS updates of some addresses again. With `forget`, it instead
+    /// abandons their pending removals, which leaves the records in the DNS.
     pub(crate) fn retry(&mut self, request: &v1::RepeatNames) -> Outcome {
         let mut changed = 0;
         for address in request

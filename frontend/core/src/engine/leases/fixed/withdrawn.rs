@@ -107,8 +107,9 @@ impl Fixed {
             return;
         };
 
-        // A renewal that arrives within a round trip of the withdrawal may have been sent before the client got the
-        // lease.
+        // A renewal that arrives within a round trip of the withdrawal may omit the lease only because it was sent
+        // before the client got it. A clean shutdown waits until everything is reported, so it adds no Releases.
+        // A lease that is not released here expires.
         let is_dropped = |withdrawal: &mut Withdrawal| {
             matches_ia(&withdrawal.binding, ia)
                 && withdrawal.peer_address == peer_address

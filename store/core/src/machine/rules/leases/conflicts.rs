@@ -89,6 +89,9 @@ pub(crate) fn record_fixed_duplicates(
                     lease.is_some_and(|lease| lease.binding.duid == update.binding.duid);
                 let has_lines = (record.is_leased_by_line() || is_same_duid)
                     && writer.cluster.identify_by(update.binding.link).is_some();
+
+                // A promise with an older version was made before a client's access was revoked, so it may be for
+                // another host.
                 if !has_lines && update.base_version >= record.oldest_since() {
                     continue;
                 }

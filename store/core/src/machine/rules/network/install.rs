@@ -198,7 +198,8 @@ fn former_relationship(sessions: &SessionTable, name: &str) -> Option<ServerIds>
 /// Derives a server DUID from the cluster's seed. It is deterministic and unique to the relationship.
 ///
 /// It uses a locally administered Ethernet address, because some clients (NetX Duo, Arm's middleware, game
-/// consoles) parse the supposedly opaque DUID and reject the UUID type.
+/// consoles) parse the supposedly opaque DUID and reject the UUID type. Older formats derive a UUID, and their log
+/// entries must still do so.
 fn new_duid(cluster: &Cluster, relationship: u32) -> Duid {
     let mut uuid = cluster
         .identity

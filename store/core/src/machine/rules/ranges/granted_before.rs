@@ -33,7 +33,8 @@ pub(crate) fn record_former_grants(
         .filter_map(|(range, _)| geometry.slots_of(range.index))
         .collect();
 
-    // The ranges that were granted in ascending order form one span.
+    // The ranges that were granted in ascending order form one span. So do those below `unclean_below`, which a lost
+    // cluster may have granted before a restore.
     let last_index = state
         .next_fresh_index
         .max(state.unclean_below)

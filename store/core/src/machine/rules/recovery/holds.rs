@@ -26,7 +26,8 @@ pub(crate) enum Origin {
     Known,
     /// An operator has applied them since the restore, and the lost cluster may have had them too.
     Possible,
-    /// Likewise, but the lost cluster's network is known, so their settings say nothing about addresses with a hold.
+    /// An operator has applied them since the restore, and the lost cluster's network is known. Existing holds are
+    /// therefore long enough, and only addresses without one get a hold.
     New,
 }
 
@@ -76,6 +77,10 @@ fn forget_former_uses_if_sabotaged(cluster: &mut Cluster, origin: Origin) {
     }
 }
 
+/// Holds the addresses of each pool until every promise that the lost cluster could have made there has ended.
+///
+/// `origin` describes the network that is being covered. A newly applied network does not contain the retired pools,
+/// which were covered at the restore or when they were applied.
 pub(crate) fn cover_pools(
     cluster: &mut Cluster,
     pools: &PoolTable,
