@@ -38,7 +38,7 @@ fi
 
 work=$(mktemp -d "$BASE.run-XXXXXX")
 for file in scripts/package/test/*.sh; do . "$file"; done
-trap 'stop_machines; stop_containers; rm -rf --one-file-system "$work"' EXIT
+trap 'status=$?; stop_machines $status; stop_containers $status; rm -rf --one-file-system "$work"' EXIT
 prepare_machines
 
 export PROGRAM=$program DIST=${BUILT:-$work/dist}

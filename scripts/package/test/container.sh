@@ -34,8 +34,17 @@ DOCKER
     tar -C "$BASE" -c . | podman import --quiet - "localhost/$(sed -n 's/^ARG BASE=//p' deploy/container/Containerfile)"
 }
 
-stop_containers() {
+stop_containers() { # the test's exit status, if it has ended
+    local status=${1:-0} container
     [ -n "$podman_pid" ] || return 0
+
+    if [ "$status" -ne 0 ]; then
+        for container in $(podman ps --all --format '{{.Names}}'); do
+            echo "The log of $container:"
+            podman logs --tail 100 "$container" || true
+        done >&2
+    fi
+
     podman rm --all --force --time 0 >/dev/null 2>&1 || podman rm --all --force --time 0 >/dev/null || true
     kill "$podman_pid" || true
     wait "$podman_pid" || true

@@ -64,8 +64,8 @@ boot() { # machines
     done
 }
 
-stop_machines() {
-    local status=$? name
+stop_machines() { # the test's exit status, if it has ended
+    local status=${1:-0} name
     [ -z "$load_pid" ] || kill "$load_pid" 2>/dev/null || true
     for name in "${!nspawn[@]}"; do
         if [ "$status" -ne 0 ]; then
