@@ -43,6 +43,8 @@ pub struct Setup {
     pub network: Option<String>,
     /// Per-node command prefixes. Each wrapper must `exec` the binary.
     pub wrappers: Vec<(Node, Vec<OsString>)>,
+    /// Whether node files list the store nodes by their names, which a wrapper must make resolvable.
+    pub uses_host_names: bool,
     pub extra: ExtraConfig,
     pub timeouts: Timeouts,
     /// The frontends that run.
@@ -69,6 +71,7 @@ impl Default for Setup {
             reconfigure: false,
             network: None,
             wrappers: Vec::new(),
+            uses_host_names: false,
             extra: ExtraConfig::default(),
             timeouts: Timeouts::Generous,
             frontends: &SIDES,

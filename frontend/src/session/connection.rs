@@ -17,7 +17,9 @@ use leasehold_proto::v1;
 use leasehold_proto_grpc::members;
 use leasehold_proto_grpc::process::process_info;
 use leasehold_proto_grpc::services::frontend_session_client::FrontendSessionClient;
-use leasehold_proto_grpc::tls::{ExpectedServer, Progress, Security, connector, endpoint};
+use leasehold_proto_grpc::tls::{
+    ExpectedServer, Progress, Security, connector, endpoint, prefetch,
+};
 use parking_lot::Mutex;
 use tokio::sync::{oneshot, watch};
 use tokio::time::{Instant, timeout};
@@ -241,6 +243,11 @@ async fn forward_messages(
         let message = FromStore::try_from(&raw)?;
         if !raw.store_addresses.is_empty() {
             peer.stores.clone_from(&raw.store_addresses);
+            // DNS may fail together with this node.
+            for address in config.stores.iter().chain(&peer.stores) {
+                prefetch(address);
+            }
+
             if let Some(files) = config.security.files() {
                 let cert = files.cert.clone();
                 let addresses = peer.stores.clone();

@@ -133,11 +133,8 @@ pub(super) fn write_files(lab: &Lab, dir: &Path, setup: &Setup) -> Result<()> {
     let ca = CertificateAuthority::create(&certificates, files.cluster)?;
     for (name, address) in &files.stores {
         ca.issue(Role::Store, name, validity, &certificates)?;
-        write_toml(
-            dir,
-            name,
-            &(files.store(name, *address, "") + &setup.extra.store + setup.timeouts.table()),
-        )?;
+        let text = files.store(name, *address, "") + &setup.extra.store + setup.timeouts.table();
+        write_toml(dir, name, &with_host_names(text, &files, setup))?;
         let only_this_node = NodeFiles {
             stores: vec![(name.clone(), *address)],
             ..files
@@ -153,11 +150,8 @@ pub(super) fn write_files(lab: &Lab, dir: &Path, setup: &Setup) -> Result<()> {
         let name = name_of(Node::Frontend(side))?;
         ca.issue(Role::Frontend, &name, validity, &certificates)?;
         let interface = "\n[[interface]]\nname = \"eth0\"\nlink = \"lan\"\nrelays = true\n";
-        write_toml(
-            dir,
-            &name,
-            &(files.frontend(&name, None, "") + interface + &setup.extra.frontend),
-        )?;
+        let text = files.frontend(&name, None, "") + interface + &setup.extra.frontend;
+        write_toml(dir, &name, &with_host_names(text, &files, setup))?;
     }
 
     ca.issue(Role::Admin, "admin", validity, &certificates)?;
@@ -167,6 +161,22 @@ pub(super) fn write_files(lab: &Lab, dir: &Path, setup: &Setup) -> Result<()> {
         "network",
         &setup.network.clone().unwrap_or_else(|| network(setup)),
     )
+}
+
+/// Replaces the store nodes' addresses in a node file with their names, if the setup asks for that.
+fn with_host_names(mut text: String, files: &NodeFiles, setup: &Setup) -> String {
+    if !setup.uses_host_names {
+        return text;
+    }
+
+    for (name, address) in &files.stores {
+        let named = format!("{name}:{}", address.port());
+        text = text.replace(&address.to_string(), &named).replace(
+            &format!("listen = \"{named}\""),
+            &format!("listen = \"{address}\""),
+        );
+    }
+    text
 }
 
 fn network(setup: &Setup) -> String {

@@ -15,7 +15,7 @@ use std::time::Duration;
 use hyper_util::rt::TokioIo;
 use rustls::pki_types::ServerName;
 use tokio::io::AsyncBufReadExt;
-use tokio::net::{TcpStream, lookup_host};
+use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 use tonic::transport::{Channel, Endpoint, Uri};
@@ -25,6 +25,7 @@ use super::error::{ConnectError, TlsError};
 use super::established::Chain;
 use super::material::Material;
 use super::progress::Progress;
+use super::resolve::resolve;
 use super::security::{Security, is_loopback};
 use super::stream::{
     FRAME_BYTES_MAX, KEEPALIVE_INTERVAL, KEEPALIVE_TIMEOUT, PeerStream, StreamHandle,
@@ -146,16 +147,11 @@ impl Connector {
 
     /// Tries each resolved address in turn, and returns the last error if all fail.
     async fn open_tcp(&self, address: &str) -> Result<(TcpStream, SocketAddr), ConnectError> {
-        let unresolved = |detail: String| ConnectError::Resolve {
+        let mut failure = ConnectError::Resolve {
             address: address.to_owned(),
-            detail,
+            detail: "no addresses found".to_owned(),
         };
-        let found = lookup_host(address)
-            .await
-            .map_err(|error| unresolved(error.to_string()))?;
-
-        let mut failure = unresolved("no addresses found".to_owned());
-        for peer in found {
+        for peer in resolve(address).await? {
             if let Err(refused) = may_dial(&self.security, peer) {
                 failure = refused;
                 continue;

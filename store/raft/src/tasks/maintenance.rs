@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
+use leasehold_proto_grpc::tls::prefetch;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::{ChangeMembers, ServerState};
 
@@ -47,6 +48,11 @@ pub(crate) async fn run(inner: Arc<Inner>) {
         log_disk_status(&inner, &mut hung_since, hung_for);
         inner.scaler.adapt(&inner.disk_speed);
         update_roster(&inner);
+
+        // Followers do not call each other until the leader fails, and DNS may fail with it.
+        for node in inner.channels.roster().others() {
+            prefetch(&node.address);
+        }
 
         // Use Raft's own view: the published metrics report a leader with a hung disk as a follower.
         let status = metrics::current(&inner.raft);

@@ -4,6 +4,7 @@
 mod demo;
 mod duplicate_leases;
 mod failures;
+mod host_names;
 mod latency;
 mod nemesis;
 mod network_changes;
