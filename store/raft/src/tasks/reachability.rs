@@ -39,7 +39,9 @@ pub(crate) enum Event {
 impl PeerMonitor {
     /// Checks all members and logs any events.
     pub(crate) fn check(&mut self, at: Instant, status: &NodeMetrics, channels: &NodeChannels) {
-        let events = self.evaluate(at, status);
+        // Heartbeats are less frequent when disks are slow.
+        let threshold = clock::real(UNREACHABLE_AFTER);
+        let events = self.evaluate(at, status, threshold);
         if events.is_empty() {
             return;
         }
@@ -84,10 +86,13 @@ impl PeerMonitor {
         }
     }
 
-    fn evaluate(&mut self, at: Instant, status: &NodeMetrics) -> Vec<(NodeAddress, Event)> {
+    fn evaluate(
+        &mut self,
+        at: Instant,
+        status: &NodeMetrics,
+        threshold: Duration,
+    ) -> Vec<(NodeAddress, Event)> {
         let since = *self.since.get_or_insert(at);
-        // Heartbeats are less frequent when disks are slow.
-        let threshold = clock::real(UNREACHABLE_AFTER);
 
         // Of several incarnations of a name, use the most recently seen, whatever its address. Earlier ones never
         // return.
@@ -128,7 +133,8 @@ impl PeerMonitor {
                     );
                     events.push((node.clone(), Event::Down));
                 }
-                Some(outage) if silent <= threshold => {
+                // The threshold may have grown since the outage began, so it would not prove a new response.
+                Some(outage) if silent <= UNREACHABLE_AFTER => {
                     let duration = at.saturating_duration_since(outage.since);
                     self.outages.remove(name);
                     events.push((node.clone(), Event::Up(duration)));
@@ -279,6 +285,7 @@ mod tests {
             for (node, change) in monitor.evaluate(
                 start + Duration::from_millis(tenth * 100),
                 &metrics(Some(silent)),
+                UNREACHABLE_AFTER,
             ) {
                 assert_eq!(node.name, "b");
                 events.push((tenth / 10, change));
@@ -297,6 +304,18 @@ mod tests {
     }
 
     #[test]
+    fn a_slow_disk_does_not_make_a_silent_node_reachable() {
+        let start = Instant::now();
+        let mut monitor = PeerMonitor::default();
+        let events = monitor.evaluate(start, &metrics(Some(3_000)), UNREACHABLE_AFTER);
+        assert!(matches!(&events[..], [(_, Event::Down)]), "{events:?}");
+
+        let later = start + Duration::from_secs(1);
+        let events = monitor.evaluate(later, &metrics(Some(4_000)), UNREACHABLE_AFTER * 10);
+        assert!(events.is_empty(), "{events:?}");
+    }
+
+    #[test]
     fn node_replaced_at_another_address_is_reachable() {
         let start = Instant::now();
         let mut monitor = PeerMonitor::default();
@@ -310,7 +329,11 @@ mod tests {
         for tenth in 0..100 {
             // Reachable from second 3 on.
             status.members[3].seen_ago = (tenth >= 30).then_some(Duration::from_millis(20));
-            events.extend(monitor.evaluate(start + Duration::from_millis(tenth * 100), &status));
+            events.extend(monitor.evaluate(
+                start + Duration::from_millis(tenth * 100),
+                &status,
+                UNREACHABLE_AFTER,
+            ));
         }
         let [(_, Event::Down), (back, Event::Up(_))] = &events[..] else {
             panic!("{events:?}")
@@ -323,13 +346,25 @@ mod tests {
     fn a_new_leader_gives_the_others_time_to_answer() {
         let start = Instant::now();
         let mut monitor = PeerMonitor::default();
-        assert!(monitor.evaluate(start, &metrics(None)).is_empty());
         assert!(
             monitor
-                .evaluate(start + UNREACHABLE_AFTER / 2, &metrics(None))
+                .evaluate(start, &metrics(None), UNREACHABLE_AFTER)
                 .is_empty()
         );
-        let events = monitor.evaluate(start + UNREACHABLE_AFTER * 2, &metrics(None));
+        assert!(
+            monitor
+                .evaluate(
+                    start + UNREACHABLE_AFTER / 2,
+                    &metrics(None),
+                    UNREACHABLE_AFTER
+                )
+                .is_empty()
+        );
+        let events = monitor.evaluate(
+            start + UNREACHABLE_AFTER * 2,
+            &metrics(None),
+            UNREACHABLE_AFTER,
+        );
         assert!(matches!(&events[..], [(_, Event::Down)]), "{events:?}");
     }
 
