@@ -243,11 +243,6 @@ async fn forward_messages(
         let message = FromStore::try_from(&raw)?;
         if !raw.store_addresses.is_empty() {
             peer.stores.clone_from(&raw.store_addresses);
-            // DNS may fail together with this node.
-            for address in config.stores.iter().chain(&peer.stores) {
-                prefetch(address);
-            }
-
             if let Some(files) = config.security.files() {
                 let cert = files.cert.clone();
                 let addresses = peer.stores.clone();
@@ -282,6 +277,12 @@ async fn forward_messages(
                     event = "journal_accepted",
                     "reporting the updates in the journal of the previous process"
                 );
+            }
+            FromStore::HeartbeatAck { .. } => {
+                // Keep the other nodes' addresses current, because DNS may fail together with this node.
+                for address in config.stores.iter().chain(&peer.stores) {
+                    prefetch(address);
+                }
             }
             FromStore::Refused(refusal) => refused = Some(refusal.clone()),
             _ => {}

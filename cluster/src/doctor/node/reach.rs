@@ -66,7 +66,7 @@ pub(in crate::doctor) fn remedy(address: &str, cause: Option<&ConnectError>) -> 
     let port = address.rsplit(':').next().unwrap_or_default();
     match cause {
         Some(ConnectError::Resolve { .. }) => {
-            "correct the host name, or add it to DNS or /etc/hosts".to_owned()
+            "check that DNS responds. If it does, correct the host name, or add it to DNS or /etc/hosts".to_owned()
         }
         Some(ConnectError::Handshake {
             is_wrong_server: true,

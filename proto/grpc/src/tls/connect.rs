@@ -16,6 +16,7 @@ use hyper_util::rt::TokioIo;
 use rustls::pki_types::ServerName;
 use tokio::io::AsyncBufReadExt;
 use tokio::net::TcpStream;
+use tokio::time::{Instant, timeout_at};
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 use tonic::transport::{Channel, Endpoint, Uri};
@@ -114,7 +115,15 @@ impl Connector {
             .authority()
             .map_or_else(String::new, ToString::to_string);
 
-        match tokio::time::timeout(self.timeout, self.open_stream(&address)).await {
+        let deadline = Instant::now() + self.timeout;
+        let Ok(resolved) = timeout_at(deadline, resolve(&address)).await else {
+            return Err(ConnectError::Resolve {
+                address,
+                detail: format!("no answer from DNS within {} ms", self.timeout.as_millis()),
+            });
+        };
+
+        match timeout_at(deadline, self.open_stream(&address, resolved?)).await {
             Ok(Ok(mut stream)) => {
                 stream.progress = self.progress;
                 Ok(TokioIo::new(stream))
@@ -127,8 +136,12 @@ impl Connector {
         }
     }
 
-    async fn open_stream(&self, address: &str) -> Result<PeerStream, ConnectError> {
-        let (stream, peer) = self.open_tcp(address).await?;
+    async fn open_stream(
+        &self,
+        address: &str,
+        peers: Vec<SocketAddr>,
+    ) -> Result<PeerStream, ConnectError> {
+        let (stream, peer) = self.open_tcp(address, peers).await?;
         let tls = match &self.security {
             Security::InsecureLoopback => return Ok(PeerStream::plain(stream)),
             Security::Mutual(tls) => tls,
@@ -146,12 +159,16 @@ impl Connector {
     }
 
     /// Tries each resolved address in turn, and returns the last error if all fail.
-    async fn open_tcp(&self, address: &str) -> Result<(TcpStream, SocketAddr), ConnectError> {
+    async fn open_tcp(
+        &self,
+        address: &str,
+        peers: Vec<SocketAddr>,
+    ) -> Result<(TcpStream, SocketAddr), ConnectError> {
         let mut failure = ConnectError::Resolve {
             address: address.to_owned(),
             detail: "no addresses found".to_owned(),
         };
-        for peer in resolve(address).await? {
+        for peer in peers {
             if let Err(refused) = may_dial(&self.security, peer) {
                 failure = refused;
                 continue;

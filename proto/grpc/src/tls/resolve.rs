@@ -17,7 +17,7 @@ use super::error::ConnectError;
 const FALLBACK_DELAY: Duration = Duration::from_millis(100);
 
 /// The shortest interval between queries that no connection is waiting for.
-const PREFETCH_INTERVAL: Duration = Duration::from_secs(60);
+const PREFETCH_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The interval for a name that has never resolved. A container's name appears only when it starts.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
