@@ -15,6 +15,7 @@ mod plans;
 mod reconfigure;
 mod recovery;
 mod registrations;
+mod replay;
 mod roles;
 mod search;
 mod security;
