@@ -142,12 +142,6 @@ alerts: build ## fire each alert on a real cluster with Prometheus (root)
 	@$(SETUP) namespaces
 	scripts/alerts/fire.sh "$(RELEASE)"
 
-test-first-release: ## upgrade a running cluster from release 0.1.0
-	@scripts/test/run.sh upgrades first_release
-
-test-second-release: ## the same from release 0.2.0
-	@scripts/test/run.sh upgrades second_release
-
 ##@ Measurements for docs/design/performance.md (root)
 
 # The benchmark driver only starts other programs, so it is not optimised.
@@ -186,7 +180,7 @@ bench-lookups: system-packages build ## 100,000 new subscribers, a ten-minute ou
 
 bench-admin: system-packages build ## membership changes under load, paging, watches, doctor
 	LEASEHOLD_MEMBERSHIP_RATE=2000 LEASEHOLD_PAGED_LEASES=1000000 LEASEHOLD_LEADERS_KILLED=10 \
-		$(MEASURE) api:: membership:: doctor:: --skip first_release --skip one_minute_certificate
+		$(MEASURE) api:: membership:: doctor:: --skip previous_release --skip one_minute_certificate
 
 # Steps that the targets above share.
 

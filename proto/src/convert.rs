@@ -33,6 +33,11 @@ pub enum ConvertError {
     Prefix(#[from] PrefixError),
     #[error(transparent)]
     Name(#[from] InvalidName),
+    #[error(
+        "the store runs a release before 0.5.0: upgrade all store nodes; see \"Upgrade an older release\" in \
+         docs/guides/maintenance.md"
+    )]
+    OldStore,
     #[error("network configuration: {0}")]
     Network(String),
 }

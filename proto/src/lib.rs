@@ -16,7 +16,6 @@ mod api_reference;
 mod compatibility;
 pub mod convert;
 pub mod event;
-pub mod frontend_level;
 pub mod histogram;
 pub mod lease;
 pub mod lifetimes;

@@ -4,8 +4,6 @@ use crate::histogram::BUCKETS_US;
 use crate::v1::{FrontendActivity, ProcessInfo, Warning};
 
 pub const VERSION: &str = env!("CARGO_PKG_VERSION");
-/// Assumed for processes that report no version, as in the first release.
-const FIRST_VERSION: &str = "0.1.0";
 
 /// Size limits for status received from another process.
 const PROBLEMS_MAX: usize = 16;
@@ -16,7 +14,7 @@ const CAS_MAX: usize = 16;
 const CA_CHARS_MAX: usize = 200;
 
 impl ProcessInfo {
-    /// Adds problems, both with their codes and as the plain text that older releases read.
+    /// Adds problems, both with their codes and as plain text.
     pub fn add_problems(&mut self, problems: impl IntoIterator<Item = Warning>) {
         for problem in problems {
             self.problems.push(problem.text.clone());
@@ -24,27 +22,21 @@ impl ProcessInfo {
         }
     }
 
-    /// Truncates another process's status to the size limits. `None` identifies the first release, which sends no
-    /// status.
+    /// Truncates another process's status to the size limits.
     #[must_use]
-    pub fn sanitized(reported: Option<&Self>) -> Self {
-        let Some(reported) = reported else {
-            return Self {
-                version: FIRST_VERSION.to_owned(),
-                ..Self::default()
-            };
-        };
-
+    pub fn sanitized(&self) -> Self {
         Self {
-            missing_integrations: reported.missing_integrations,
-            version: truncate(&reported.version, VERSION_CHARS_MAX),
-            problems: reported
+            missing_integrations: self.missing_integrations,
+            version: truncate(&self.version, VERSION_CHARS_MAX),
+            problems: self
                 .problems
                 .iter()
                 .take(PROBLEMS_MAX)
                 .map(|p| truncate(p, PROBLEM_CHARS_MAX))
                 .collect(),
-            coded_problems: Warning::received(&reported.coded_problems, &reported.problems)
+            coded_problems: self
+                .coded_problems
+                .iter()
                 .take(PROBLEMS_MAX)
                 .map(|p| Warning {
                     code: p.code,
@@ -52,7 +44,7 @@ impl ProcessInfo {
                     text: truncate(&p.text, PROBLEM_CHARS_MAX),
                 })
                 .collect(),
-            activity: reported.activity.as_ref().map(|activity| FrontendActivity {
+            activity: self.activity.as_ref().map(|activity| FrontendActivity {
                 answer_times: activity
                     .answer_times
                     .iter()
@@ -62,10 +54,10 @@ impl ProcessInfo {
                 reserve_pool: truncate(&activity.reserve_pool, POOL_CHARS_MAX),
                 ..*activity
             }),
-            unix_ms: reported.unix_ms,
-            accepts_signer: reported.accepts_signer,
-            authority: truncate(&reported.authority, CA_CHARS_MAX),
-            trusted: reported
+            unix_ms: self.unix_ms,
+            accepts_signer: self.accepts_signer,
+            authority: truncate(&self.authority, CA_CHARS_MAX),
+            trusted: self
                 .trusted
                 .iter()
                 .take(CAS_MAX)
@@ -104,11 +96,12 @@ mod tests {
         let reported = ProcessInfo {
             version: "1\n".repeat(99),
             problems: vec!["x".repeat(999); 99],
+            coded_problems: vec![Warning::new(WarningCode::Unspecified, "x".repeat(999)); 99],
             activity: Some(activity),
             trusted: vec!["x".repeat(999); 99],
             ..ProcessInfo::default()
         };
-        let sanitized = ProcessInfo::sanitized(Some(&reported));
+        let sanitized = reported.sanitized();
         let activity = sanitized.activity.unwrap();
         assert_eq!(
             (activity.answer_times.len(), activity.reserve_pool.len()),
@@ -123,7 +116,6 @@ mod tests {
             (sanitized.version, sanitized.problems),
             ("1".repeat(32), vec!["x".repeat(500); 16])
         );
-        assert!(release_order(&ProcessInfo::sanitized(None).version) < release_order(VERSION));
         assert!(release_order("0.9.1") < release_order("0.10.0"));
     }
 }

@@ -4,7 +4,6 @@
 //! for a secret (SEC-07).
 
 use crate::convert::{ConvertError, address, required};
-use crate::frontend_level::FrontendLevel;
 use crate::types::Duid;
 use crate::v1;
 use crate::v1::traced_client::Client;
@@ -30,14 +29,6 @@ pub enum TracedClient {
     Peer(u128),
     /// An Interface-Id, Remote-Id or Subscriber-Id, written as in a search.
     Line(String),
-}
-
-impl TracedClient {
-    /// Whether a frontend can read this selector. One that cannot would drop its connection.
-    #[must_use]
-    pub fn is_known_at(&self, level: FrontendLevel) -> bool {
-        !matches!(self, Self::Line(_)) || level >= FrontendLevel::FIFTH
-    }
 }
 
 impl fmt::Display for TracedClient {

@@ -4,17 +4,16 @@
 # ten minutes. Not covered: Docker Engine, the real base image, needrestart and reboots.
 #
 # Usage: scripts/package/test.sh PROGRAM [PART...]
-#   PART      one, unattended, tarball, rpm, site, join, first-release, container (default: all)
+#   PART      one, unattended, tarball, rpm, site, join,  container (default: all)
 #   $BASE     the base system. If it is missing, debootstrap creates it for $CODENAME (default: this machine's release)
-#   $RELEASED the binary of the first release, instead of the one that scripts/test/released-binary.sh builds
 #   $BUILT    a directory with both packages and the tarball, prebuilt
 set -euo pipefail
-[ $# -ge 1 ] || { sed -n '2,10s/^# \{0,1\}//p' "$0" >&2; exit 2; }
+[ $# -ge 1 ] || { sed -n '2,9s/^# \{0,1\}//p' "$0" >&2; exit 2; }
 [ "$(id -u)" -eq 0 ] || { echo "booting machines needs root" >&2; exit 2; }
 program=$(realpath "$1")
 shift
 cd "$(dirname "$0")/../.."
-all_parts=(one unattended tarball rpm site join first-release container)
+all_parts=(one unattended tarball rpm site join container)
 [ $# -gt 0 ] || set -- "${all_parts[@]}"
 for part; do [[ " ${all_parts[*]} " = *" $part "* ]] || { echo "the parts are: ${all_parts[*]}" >&2; exit 2; }; done
 
@@ -29,10 +28,7 @@ if [ -z "${PACKAGE_TEST_INSIDE:-}" ]; then
             "$suite" "$BASE.new"
         mv "$BASE.new" "$BASE"
     fi
-    if [[ " $* " = *" first-release "* && -z "${RELEASED:-}" ]]; then
-        RELEASED=$(ROCKSDB_LIB_DIR=auto ROCKSDB_PROFILE=release scripts/test/released-binary.sh first)
-    fi
-    export BASE RELEASED PACKAGE_TEST_INSIDE=yes
+    export BASE  PACKAGE_TEST_INSIDE=yes
     exec unshare --net --mount --propagation private scripts/package/test.sh "$program" "$@"
 fi
 

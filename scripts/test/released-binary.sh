@@ -1,20 +1,20 @@
 #!/usr/bin/env bash
 # Builds the binary of a release from its commit, once, and prints its path.
-# Usage: scripts/test/released-binary.sh first|second|third|latest
+# Usage: scripts/test/released-binary.sh VERSION|latest
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 case ${1:-} in
-first) commit=9e2b606 ;;
-second) commit=5c2a961c ;;
-third) commit=fe687c18 ;;
-latest) commit=3917354c ;;
-*) echo "usage: $0 first|second|third|latest" >&2 && exit 2 ;;
+0.1.0) commit=9e2b606 ;;
+0.2.0) commit=5c2a961c ;;
+0.3.0) commit=fe687c18 ;;
+0.4.0) commit=3917354c ;;
+0.5.0 | latest) commit=b6921013 ;;
+*) echo "usage: $0 VERSION|latest" >&2 && exit 2 ;;
 esac
 git cat-file -e "$commit^{commit}" 2>/dev/null ||
     { echo "needs commit $commit: use a full clone, or run \`git fetch --unshallow\`" >&2 && exit 1; }
 
-# Set ROCKSDB_PROFILE=release if the binary will run on another machine.
-library=$(scripts/build/rocksdb.sh "${ROCKSDB_PROFILE:-debug}")
+library=$(scripts/build/rocksdb.sh debug)
 directory=${XDG_CACHE_HOME:-$HOME/.cache}/leasehold/released/$commit-$(cksum <<<"$library" | cut -d' ' -f1)
 mkdir -p "$directory"
 exec 9>"$directory/lock"

@@ -40,11 +40,10 @@ prepare() { # suite
         scripts/build/setup.sh interop
         scripts/build/setup.sh migration
         ;;
-    upgrades) for release in first second third; do scripts/test/released-binary.sh $release; done ;;
+    upgrades) for release in 0.1.0 0.2.0 0.3.0 0.4.0; do scripts/test/released-binary.sh $release; done ;;
     packages)
         scripts/build/setup.sh package-test
         scripts/package/binary.sh
-        ROCKSDB_LIB_DIR=auto ROCKSDB_PROFILE=release scripts/test/released-binary.sh first
         ;;
     esac
 }

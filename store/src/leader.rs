@@ -16,7 +16,9 @@ use futures::StreamExt;
 use futures::future::BoxFuture;
 use futures::stream::FuturesOrdered;
 use leasehold_proto::time::LocalTime;
-use leasehold_store_core::machine::{Command, CommandBatch, FORMAT_VERSION, Machine, Outcome};
+use leasehold_store_core::machine::{
+    Command, CommandBatch, FORMAT_PREVIOUS_RELEASE, FORMAT_VERSION, Machine, Outcome,
+};
 use leasehold_store_core::manager::Token;
 use leasehold_store_raft::{NodeMetrics, NodeRole, ProposeError, RaftNode};
 use tokio::sync::{Notify, mpsc, oneshot, watch};
@@ -24,7 +26,6 @@ use tokio::sync::{Notify, mpsc, oneshot, watch};
 use crate::bootstrap::{BootstrapError, bootstrap};
 use crate::clock;
 use crate::config::StoreConfig;
-use crate::log_format;
 use crate::proposal::{AdminCommand, EntrySize, can_wait};
 use crate::replica::{Replica, STATES_INTERVAL, SharedReplica};
 
@@ -205,7 +206,7 @@ impl Leader {
         }
 
         let mut replica = self.replica.lock();
-        self.format = replica.machine.format();
+        self.format = replica.machine.format().max(FORMAT_PREVIOUS_RELEASE);
         replica.lead(clock::now(), &self.config.name, term);
         Ok(true)
     }
@@ -264,11 +265,11 @@ impl Leader {
             commands.push(Command::Rebalance);
         }
 
-        if let Some(events) = replica.events_to_propose(self.format) {
+        if let Some(events) = replica.events_to_propose() {
             origins.push(Origin::Internal);
             commands.push(events);
         }
-        if let Some(calls) = replica.audit_queue.take(self.format) {
+        if let Some(calls) = replica.audit_queue.take() {
             origins.push(Origin::Internal);
             commands.push(calls);
         }
@@ -279,6 +280,7 @@ impl Leader {
 
         let unix_ms = replica.unix_ms_for_entry();
         let due = replica.machine.next_due().is_some_and(|due| due <= stamp)
+            || replica.machine.format() < self.format
             || replica
                 .recent
                 .open_second_ends_ms()
@@ -309,9 +311,7 @@ impl Leader {
 
         // Each entry asks the kernel, because a generator in this process would repeat after a revert to a memory snapshot.
         let mut entropy = [0; 16];
-        let has_entropy =
-            log_format::has_entropy(self.format) && getrandom::fill(&mut entropy).is_ok();
-        let entropy = has_entropy.then_some(entropy);
+        let entropy = getrandom::fill(&mut entropy).is_ok().then_some(entropy);
 
         Some((
             origins,
@@ -348,10 +348,10 @@ impl Leader {
         self.last_tick + pause
     }
 
-    /// Switches to this binary's format once all members support it. Switching earlier would stop members that run an
-    /// older release.
+    /// Switches to this binary's format once all members support it. Switching earlier would stop members that run the
+    /// previous release.
     fn upgrade_format(&mut self) {
-        if !log_format::is_current(self.format) && self.node.older_members().is_empty() {
+        if self.format < FORMAT_VERSION && self.node.older_members().is_empty() {
             self.format = FORMAT_VERSION;
             tracing::info!(
                 event = "upgrade_complete",

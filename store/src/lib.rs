@@ -23,7 +23,6 @@ mod history_tasks;
 mod hooks;
 mod integrations;
 mod leader;
-mod log_format;
 mod lookups;
 mod metrics;
 mod node;

@@ -179,7 +179,6 @@ fn engine_with(classes: Vec<v1::Class>) -> Engine {
             events.push(StoreEvent::Batch(BatchOutcome {
                 sequence: batch.sequence,
                 unseen: Default::default(),
-                decides_lines: true,
                 stamp: ClusterTime::from_millis(100_000),
                 extended: true,
                 refused: vec![],

@@ -6,45 +6,16 @@ use std::process::{Command, Output, Stdio};
 
 use serde_json::Value;
 
-/// A release that a cluster can be upgraded from.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Release {
-    /// The first one.
-    First,
-    /// Release 0.2.0.
-    Second,
-    /// Release 0.3.0.
-    Third,
-    /// Release 0.4.0.
-    Latest,
-}
-
-impl Release {
-    /// The newest log format that the release supports.
-    #[must_use]
-    pub const fn format(self) -> u32 {
-        match self {
-            Self::First => 2,
-            Self::Second => 3,
-            Self::Third => 4,
-            Self::Latest => 5,
-        }
-    }
-}
-
-/// The binary of a release. The first call builds it, which takes minutes.
+/// The binary of a release, given by its version or as `latest`. The first call builds it, which takes minutes.
 ///
 /// # Panics
 ///
 /// If the build fails, for example in a shallow clone.
 #[must_use]
-pub fn program(release: Release) -> PathBuf {
+pub fn program(release: &str) -> PathBuf {
     // Tests run in the directory of their package.
     let mut script = Command::new("../scripts/test/released-binary.sh");
-    let built = script
-        .arg(format!("{release:?}").to_lowercase())
-        .output()
-        .expect("the script runs");
+    let built = script.arg(release).output().expect("the script runs");
     assert!(
         built.status.success(),
         "{}",

@@ -460,7 +460,6 @@ mod tests {
         let outcome = BatchOutcome {
             sequence: UpdateSeq(sequence),
             unseen: Default::default(),
-            decides_lines: true,
             stamp,
             extended: true,
             refused: Vec::new(),

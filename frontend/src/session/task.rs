@@ -80,6 +80,7 @@ fn update_search(search: &mut LeaderSearch, store: &str, result: &ConnectionResu
                 search.refused_by(store)
             }
         },
+        CloseReason::InvalidMessage(_) => search.refused_by(store),
         CloseReason::ClosedLocally => search.retry(store),
         _ => {}
     }

@@ -39,7 +39,6 @@ block_names() { blocks "$1" | cut -f1,2 | sed "s,^,$1\t,"; }
 required_blocks() {
     block_names getting-started | grep -vE 'Join the other machines|Edit the network file|Check the cluster|Try a failover'
     block_names guides/maintenance | grep Upgrade
-    block_names guides/old-releases
 }
 
 all_blocks_ran() {

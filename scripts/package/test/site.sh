@@ -38,7 +38,7 @@ part_site() {
     remove_package
 }
 
-# The newer package contains the same binary. part_first_release covers mixed versions.
+# The newer package contains the same binary. tests/tests/integration/upgrade covers mixed versions.
 build_newer_package() {
     local name
     [ -d "$work/newer" ] || dpkg-deb --raw-extract "$package" "$work/newer"

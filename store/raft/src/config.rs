@@ -72,7 +72,7 @@ pub enum OnDamage {
 /// follows a node's name in messages.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Formation {
-    /// The listed nodes, unless a cluster exists. `plan` is empty for a cluster without data, as in older releases.
+    /// The listed nodes, unless a cluster exists. `plan` is empty for a cluster without data.
     Listed { plan: String },
     /// These members, even if a cluster with a lower incarnation exists.
     Planned {

@@ -33,6 +33,7 @@ mod stop;
 mod tasks;
 mod timed_lock;
 mod types;
+mod upgrade;
 
 #[cfg(test)]
 mod suite;

@@ -36,7 +36,7 @@ use crate::replicated::Replicated;
 use crate::rocks::{DiskError, StateDb};
 use crate::service::RaftService;
 use crate::startup;
-use crate::state::apply::ReplicatedStateMachine;
+use crate::state::apply::{Disk, ReplicatedStateMachine};
 use crate::stop::Stop;
 use crate::tasks::{maintenance, publish, trim};
 use crate::timed_lock::TimedLock;
@@ -428,11 +428,10 @@ fn start(
         let machine = ReplicatedStateMachine::new(
             Arc::clone(&replica),
             disk.mark,
-            disk.writer.clone(),
-            Arc::clone(&disk.dir),
-            config.limits,
+            Disk::new(disk.writer.clone(), Arc::clone(&disk.dir), config.limits),
             disk.log.synced(),
             Arc::clone(&channels.inner.fetches),
+            Arc::clone(&channels.inner.upgrade),
         );
         let raft = Raft::new(
             disk.raft_id,

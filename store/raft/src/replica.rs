@@ -12,6 +12,7 @@ use crate::replicated::{AppliedEntry, Replicated, SideRecord};
 use crate::rocks::{DiskError, StateDb};
 use crate::timed_lock::TimedLock;
 use crate::types::ApplyResponse;
+use crate::upgrade::Upgrade;
 
 /// A [`Replicated::State`].
 pub(crate) type AnyState = Box<dyn Any + Send>;
@@ -25,6 +26,7 @@ pub(crate) trait AnyReplica: Send + Sync {
         log_index: u64,
         term: u64,
         payload: &[u8],
+        upgrade: &Upgrade,
     ) -> io::Result<AppliedEntry<ApplyResponse>>;
 
     /// Builds a state from the rows of `db`, without the lock. Blocks.
@@ -34,6 +36,8 @@ pub(crate) trait AnyReplica: Send + Sync {
     fn install(&self, state: AnyState);
 
     fn unload(&self) -> Option<AnyState>;
+
+    fn has_old_format(&self) -> bool;
 
     fn lineage(&self) -> RaftLineage;
 
@@ -52,6 +56,7 @@ impl<R: Replicated> AnyReplica for TimedLock<R> {
         log_index: u64,
         term: u64,
         payload: &[u8],
+        upgrade: &Upgrade,
     ) -> io::Result<AppliedEntry<ApplyResponse>> {
         let mut entry = R::prepare(payload);
 
@@ -63,6 +68,7 @@ impl<R: Replicated> AnyReplica for TimedLock<R> {
         }
 
         let AppliedEntry { outcome, rows } = replica.apply(log_index, term, &mut entry);
+        upgrade.record_applied(log_index, replica.has_old_format());
         Ok(AppliedEntry {
             outcome: ApplyResponse::of(outcome),
             rows,
@@ -90,6 +96,10 @@ impl<R: Replicated> AnyReplica for TimedLock<R> {
 
     fn unload(&self) -> Option<AnyState> {
         Some(Box::new(self.lock().unload()?))
+    }
+
+    fn has_old_format(&self) -> bool {
+        self.lock().has_old_format()
     }
 
     fn lineage(&self) -> RaftLineage {

@@ -72,6 +72,11 @@ pub trait Replicated: Send + 'static {
     /// Replaces the state and returns the old one, which the caller drops in the background.
     fn replace(&mut self, state: Self::State) -> Self::State;
 
+    /// Whether the last entry had a format that this binary applies but does not write.
+    fn has_old_format(&self) -> bool {
+        false
+    }
+
     /// Identifies the cluster that the state belongs to.
     fn lineage(&self) -> RaftLineage {
         RaftLineage::default()

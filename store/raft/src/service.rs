@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use futures::{FutureExt, Stream, StreamExt, stream};
+use leasehold_proto::process::VERSION;
 use leasehold_proto::v1;
 use leasehold_proto::v1::raft_append_answer::Result as WireResult;
 use leasehold_proto_grpc::identity::{Caller, Role, require_role};
@@ -74,25 +75,6 @@ impl RaftService {
             .await
             .map_err(stopped)
     }
-
-    /// The leader that asked a candidate to take over, if any. The candidate may override only that leader's lease.
-    async fn transferring_leader(
-        &self,
-        message: &v1::RaftVoteRequest,
-        candidate: &Vote,
-    ) -> Result<Option<Vote>, Status> {
-        if let Some(ballot) = &message.transfer_from {
-            return codec::vote_from(Some(ballot)).map(Some).map_err(malformed);
-        }
-        if !message.leadership_transfer {
-            return Ok(None);
-        }
-
-        // Releases up to 0.4.0 do not name the leader, but it can only be that of the term before the candidate's.
-        let own = self.own_vote().await?;
-        let is_previous = own.leader_id.term.checked_add(1) == Some(candidate.leader_id.term);
-        Ok(is_previous.then_some(own))
-    }
 }
 
 /// Decides which calls are admitted.
@@ -108,6 +90,11 @@ impl Gate {
             Status::invalid_argument("the RPC does not identify its sender and recipient")
         })?;
         self.check_sender(&call.cluster, &call.from_name)?;
+        self.inner
+            .channels
+            .inner
+            .upgrade
+            .check_peer(&call.from_name, &call.release)?;
 
         let name = &self.inner.config.name;
         if call.to_raft_id != self.inner.raft_id {
@@ -387,7 +374,11 @@ impl RaftApi for RaftService {
             codec::vote_from(message.ballot.as_ref()).map_err(malformed)?,
             message.last.as_ref().map(codec::log_id_from),
         );
-        vote.leadership_transfer_from = self.transferring_leader(&message, &vote.vote).await?;
+        // The candidate may override only the lease of the leader that asked it to take over.
+        if let Some(ballot) = &message.transfer_from {
+            let leader = codec::vote_from(Some(ballot)).map_err(malformed)?;
+            vote.leadership_transfer_from = Some(leader);
+        }
 
         // R11: Raft compares the candidate's log only with this node's, which may itself have been reverted.
         let is_allowed = {
@@ -413,6 +404,7 @@ impl RaftApi for RaftService {
             last: response.last_log_id.as_ref().map(codec::log_id_to),
             write_ms: self.inner.scaler.own_ms(),
             committed: self.inner.channels.election().committed(),
+            release: VERSION.to_owned(),
         }))
     }
 

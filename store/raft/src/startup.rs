@@ -30,7 +30,7 @@ const MEASURE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// How long to wait for the other nodes to elect a leader before setting data aside.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(10);
-/// Raft IDs have 53 bits, since jq and JavaScript round larger numbers. The first release used 64.
+/// Raft IDs have 53 bits, since jq and JavaScript round larger numbers. Stored IDs may have 64.
 const RAFT_ID_BITS: u32 = 53;
 
 /// The reason recorded in the data directory of a removed node. It is compared at startup, so it must not change.

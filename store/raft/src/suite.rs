@@ -27,7 +27,7 @@ use crate::network::scaling::TimeoutScaler;
 use crate::node::RaftNode;
 use crate::replicated::{AppliedEntry, Replicated};
 use crate::rocks::{DataDir, DiskLimits, LogDb, StateDb};
-use crate::state::apply::ReplicatedStateMachine;
+use crate::state::apply::{Disk, ReplicatedStateMachine};
 use crate::state::writer::StateWriter;
 use crate::stop::Stop;
 use crate::timed_lock::TimedLock;
@@ -130,10 +130,9 @@ fn open(synced: Option<u64>) -> (Guard, LogStore, ReplicatedStateMachine) {
     let machine = ReplicatedStateMachine::new(
         replica.clone(),
         mark,
-        writer.clone(),
-        dir,
-        limits,
+        Disk::new(writer.clone(), dir, limits),
         progress,
+        Arc::default(),
         Arc::default(),
     );
     (

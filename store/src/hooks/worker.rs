@@ -23,15 +23,13 @@ use super::accounting::{InterimUpdates, client_of, is_superseded};
 use super::schedule::Schedule;
 use crate::clock;
 use crate::history::{self, Clocks};
-use crate::log_format;
 use crate::outbox::{Backoff, EventLimit, Outbox};
 use crate::replica::Replica;
-use crate::replica::node_file::{OwnHook, in_format};
+use crate::replica::node_file::OwnHook;
 use crate::service::admin::view;
 
 /// The interval between checks for new events, and the minimum between commits.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
-const UPGRADE_POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// The number of events read under one lock, rounded up to a whole log entry. Sending also pauses while this many results are waiting.
 const BATCH_MAX: usize = 1024;
 /// Keeps a program's environment within the kernel's limit.
@@ -203,21 +201,13 @@ pub(super) async fn run(
     // An error from an earlier term is out of date.
     *shared.problem.lock() = None;
 
-    let settings = shared.settings.clone();
+    let registered = register(outbox, &shared.settings).await;
     let worker = Worker {
         shared,
         groups_events: config.groups_events(),
         // Records that a RADIUS server cannot store take a whole timeout each, so they leave room for others.
         schedule: Schedule::new(config.concurrency.div_ceil(2)),
-        ..register(outbox, &settings).await
-    };
-
-    let format = || outbox.node.replica().lock().machine.format();
-    let complete_settings = async {
-        while in_format(&settings, format()) != settings {
-            sleep(UPGRADE_POLL_INTERVAL).await;
-        }
-        register(outbox, &settings).await;
+        ..registered
     };
 
     let interim_updates = InterimUpdates {
@@ -229,8 +219,7 @@ pub(super) async fn run(
     };
     tokio::join!(
         interim_updates.run(),
-        deliver(outbox, worker, config, receiver, leader_until),
-        complete_settings
+        deliver(outbox, worker, config, receiver, leader_until)
     );
 }
 
@@ -279,30 +268,27 @@ async fn deliver(
     }
 }
 
-/// Commits the hook's settings unless the machine has them. During an upgrade, waits for the new format.
-async fn register(outbox: &Outbox, wanted: &v1::HookSettings) -> Worker {
+/// Commits the hook's settings unless the machine has them.
+async fn register(outbox: &Outbox, settings: &v1::HookSettings) -> Worker {
     loop {
-        let (format, settings) = {
-            let machine = &outbox.node.replica().lock().machine;
-            let settings = in_format(wanted, machine.format());
-            if let Some((id, hook)) = machine
-                .hooks()
-                .iter()
-                .find(|(_, hook)| hook.settings == settings)
-            {
-                return Worker {
-                    id,
-                    name: settings.name,
-                    drops_reported: hook.dropped,
-                    ..Worker::default()
-                };
-            }
-            (machine.format(), settings)
-        };
-
-        if log_format::can_store_hook(format, &settings) {
-            outbox.commit(Command::PutHook(settings)).await;
+        if let Some((id, hook)) = outbox
+            .node
+            .replica()
+            .lock()
+            .machine
+            .hooks()
+            .named(&settings.name)
+            && hook.settings == *settings
+        {
+            return Worker {
+                id,
+                name: settings.name.clone(),
+                drops_reported: hook.dropped,
+                ..Worker::default()
+            };
         }
+
+        outbox.commit(Command::PutHook(settings.clone())).await;
         sleep(POLL_INTERVAL).await;
     }
 }

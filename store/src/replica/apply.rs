@@ -6,7 +6,8 @@ use leasehold_model::network::Network;
 use leasehold_proto::types::LogIndex;
 use leasehold_proto::v1::RaftLineage;
 use leasehold_store_core::machine::{
-    CommandBatch, CommandError, FORMAT_VERSION, Machine, Outcome, ParsedNetworks, lease_of_row,
+    CommandBatch, CommandError, FORMAT_PREVIOUS_RELEASE, FORMAT_VERSION, Machine, Outcome,
+    ParsedNetworks, lease_of_row,
 };
 use leasehold_store_core::row::RowError;
 use leasehold_store_raft::{AppliedEntry, Replicated, SideRecord};
@@ -145,6 +146,10 @@ impl Replicated for Replica {
         self.subscribers.clear();
         self.dispatch_outputs();
         old
+    }
+
+    fn has_old_format(&self) -> bool {
+        self.machine.format() < FORMAT_PREVIOUS_RELEASE
     }
 
     fn lineage(&self) -> RaftLineage {

@@ -5,9 +5,7 @@ use std::collections::{BTreeMap, VecDeque};
 use leasehold_proto::v1::AuditRecord;
 use leasehold_store_core::machine::Command;
 
-use crate::log_format;
-
-/// Maximum number of records waiting to be proposed. They accumulate only during an upgrade.
+/// Maximum number of records waiting to be proposed.  They accumulate only while the store has no quorum.
 const PENDING_MAX: usize = 10_000;
 
 /// At most one denied call per caller is recorded in this interval, so that a viewer cannot flood the audit log.
@@ -48,13 +46,8 @@ impl AuditQueue {
         self.ended.push_back(record.clone());
     }
 
-    /// Drains the pending records into a command. They stay queued while the log uses an older format without audit
-    /// support.
-    pub(crate) fn take(&mut self, format: u32) -> Option<Command> {
-        if !log_format::has_audit_records(format) {
-            return None;
-        }
-
+    /// Drains the pending records into a command.
+    pub(crate) fn take(&mut self) -> Option<Command> {
         let mut records: Vec<_> = self.ended.drain(..).collect();
         for call in self.in_flight.values_mut() {
             if !call.is_proposed {

@@ -1,7 +1,6 @@
 //! Cluster events, which are logged immediately and added to the machine's event log with the next entry.
 //!
-//! Events that a leader cannot commit appear only in its own log. This includes events during an upgrade from 0.1, if
-//! the leader changes before all nodes are upgraded.
+//! Events that a leader cannot commit appear only in its own log.
 
 use leasehold_proto::event::event_label;
 use leasehold_proto::v1;
@@ -9,7 +8,7 @@ use leasehold_store_core::machine::{Command, DataLoss, EVENTS_MAX};
 use leasehold_store_core::manager::ClusterEvent;
 
 use super::Replica;
-use crate::{clock, log_format};
+use crate::clock;
 
 impl Replica {
     /// Records an operator action or other event.
@@ -103,9 +102,9 @@ impl Replica {
         self.wake.notify_one();
     }
 
-    /// Drains the pending events into a command. They stay queued while the log uses an older format without events.
-    pub(crate) fn events_to_propose(&mut self, format: u32) -> Option<Command> {
-        if !log_format::has_events(format) || self.pending_events.is_empty() {
+    /// Drains the pending events into a command.
+    pub(crate) fn events_to_propose(&mut self) -> Option<Command> {
+        if self.pending_events.is_empty() {
             return None;
         }
 
@@ -118,21 +117,12 @@ impl Replica {
 
     /// Whether recorded events are about to reach the event log.
     pub(crate) fn has_events_in_flight(&self) -> bool {
-        log_format::has_events(self.machine.format())
-            && (!self.pending_events.is_empty()
-                || self.machine.last_event() < self.last_event_proposed)
+        !self.pending_events.is_empty() || self.machine.last_event() < self.last_event_proposed
     }
 
-    /// Lists the events numbered above `after`, oldest first. During an upgrade, this includes pending events.
+    /// Lists the events numbered above `after`, oldest first.
     pub(crate) fn events(&self, after: u64) -> v1::ListEventsAnswer {
-        let pending = (self.machine.last_event() + 1..).zip(&self.pending_events);
-        let lists_pending = !log_format::has_events(self.machine.format());
-        let pending = pending.filter(|(number, _)| lists_pending && *number > after);
-        let events = self
-            .machine
-            .events_after(after)
-            .chain(pending)
-            .map(event_info);
+        let events = self.machine.events_after(after).map(event_info);
         v1::ListEventsAnswer {
             events: events.collect(),
             cluster_time_ms: self.time().as_millis(),

@@ -43,7 +43,6 @@ use tonic::Status;
 
 use crate::clock;
 use crate::history::{Clocks, History};
-use crate::log_format;
 use crate::search::SearchIndex;
 use audit_queue::AuditQueue;
 use dns::DnsState;
@@ -209,16 +208,16 @@ impl Replica {
 
     /// Identifies the cluster in the positions that callers resume from.
     ///
-    /// Two clusters can share an incarnation, so the label adds part of the cluster ID. It is sent in the incarnation's
-    /// field, which existing callers already return. Like the incarnation, it increases with each restore.
+    /// Two clusters can share an incarnation, so the label adds part of the cluster ID. It is sent in the field
+    /// `incarnation`. Like the incarnation, it increases with each restore.
     fn label(&self) -> u32 {
         let [.., high, middle, low] = self.machine.cluster_id().0.to_be_bytes();
         self.position().0.min(127) << 24 | u32::from_be_bytes([0, high, middle, low])
     }
 
-    /// Whether a caller's position refers to this cluster. Older releases issue the plain incarnation.
+    /// Whether a caller's position refers to this cluster.
     pub(crate) fn is_own_label(&self, label: u32) -> bool {
-        label == self.label() || label == self.position().0
+        label == self.label()
     }
 
     /// The last entry applied.
@@ -228,15 +227,9 @@ impl Replica {
 
     fn entry_stamp(&self) -> EntryStamp {
         let (incarnation, index) = self.position();
-        // Nodes of older releases would not recognise the label.
-        let label = if log_format::has_cluster_labels(self.machine.format()) {
-            self.label()
-        } else {
-            incarnation
-        };
         EntryStamp {
             incarnation,
-            label,
+            label: self.label(),
             index,
             time: self.machine.time(),
             unix_ms: self.last_unix_ms,

@@ -9,7 +9,6 @@ use parking_lot::Mutex;
 
 use super::Replica;
 use super::lookups::SharedQueue;
-use crate::log_format;
 
 /// The hooks and lookups in this node's file.
 #[derive(Default)]
@@ -31,14 +30,6 @@ pub(crate) struct OwnHook {
 impl NodeFile {
     pub(crate) fn hook(&self, name: &str) -> Option<&Arc<OwnHook>> {
         self.hooks.iter().find(|own| own.settings.name == name)
-    }
-}
-
-/// The settings that a cluster with this log format can store.
-pub(crate) fn in_format(settings: &v1::HookSettings, format: u32) -> v1::HookSettings {
-    v1::HookSettings {
-        kea: settings.kea && log_format::has_request_events(format),
-        ..settings.clone()
     }
 }
 
@@ -107,15 +98,11 @@ impl Replica {
             ));
         }
 
-        let format = self.machine.format();
         for own in &self.node_file.hooks {
             let own = &own.settings;
             let problem = match self.machine.hooks().named(&own.name) {
-                Some((_, hook)) if hook.settings == in_format(own, format) => continue,
+                Some((_, hook)) if hook.settings == *own => continue,
                 Some(_) => "has other filters or another queue size than on the leader",
-                None if !log_format::can_store_hook(format, own) => {
-                    "is inactive until all store nodes are upgraded"
-                }
                 None => "is inactive because it is missing from the leader's file",
             };
             warnings.push(Warning::new(

@@ -12,7 +12,7 @@ use leasehold_store_core::machine::Command;
 use sha2::{Digest, Sha256};
 
 use super::Replica;
-use crate::{clock, log_format};
+use crate::clock;
 
 const INTERVAL: Duration = Duration::from_secs(300);
 /// A new cluster has something to show sooner: the interval grows by this much with each sample.
@@ -67,9 +67,7 @@ fn traffic(
 impl Replica {
     /// Takes a sample if one is due.
     pub(crate) fn sample_to_propose(&mut self, now: LocalTime) -> Option<Command> {
-        if !log_format::has_samples(self.machine.format()) || self.machine.network().is_none() {
-            return None;
-        }
+        self.machine.network()?;
 
         let taken = self.machine.samples().len();
         let due = self.sampler.due.get_or_insert_with(|| {

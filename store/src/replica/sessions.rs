@@ -93,8 +93,7 @@ impl Replica {
         client: TracedClient,
         node: &str,
     ) -> Result<(TraceId, mpsc::Receiver<v1::TraceAnswer>), TraceRefusal> {
-        let mut connected = self.manager.latest_connections();
-        connected.retain(|_, (_, level)| client.is_known_at(*level));
+        let connected = self.manager.latest_connections();
         let frontends = connected.keys().map(ToString::to_string).collect();
 
         let id = self.manager.start_trace(client)?;

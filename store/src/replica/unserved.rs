@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 
 use leasehold_model::session::FromStore;
-use leasehold_proto::frontend_level::FrontendLevel;
 use leasehold_proto::types::FrontendId;
 use leasehold_proto::v1;
 use leasehold_store_core::manager::ConnectionId;
@@ -16,8 +15,6 @@ use super::Replica;
 pub(crate) enum NoReport {
     #[error("is not connected")]
     Disconnected,
-    #[error("runs an older release")]
-    Outdated,
     #[error("did not respond in time")]
     Slow,
 }
@@ -62,19 +59,17 @@ impl Replica {
             }
         }
 
-        for (frontend, (connection, level)) in self.manager.latest_connections() {
-            let report = if level < FrontendLevel::FIFTH {
-                Err(NoReport::Outdated)
-            } else if self.send_unless_behind(connection, FromStore::UnservedSearch(search.clone()))
-            {
-                let (sender, receiver) = oneshot::channel();
-                self.searches
-                    .waiting
-                    .insert((connection, search.id), sender);
-                Ok(receiver)
-            } else {
-                Err(NoReport::Slow)
-            };
+        for (frontend, connection) in self.manager.latest_connections() {
+            let report =
+                if self.send_unless_behind(connection, FromStore::UnservedSearch(search.clone())) {
+                    let (sender, receiver) = oneshot::channel();
+                    self.searches
+                        .waiting
+                        .insert((connection, search.id), sender);
+                    Ok(receiver)
+                } else {
+                    Err(NoReport::Slow)
+                };
             pending.insert(frontend, report);
         }
         pending

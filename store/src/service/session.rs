@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use futures::{Stream, StreamExt};
 use leasehold_model::session::{
-    FromStore, Hello, PROTOCOL_VERSION, RefusalReason, Refused, ToStore,
+    FRONTEND_LEVEL, FromStore, Hello, PROTOCOL_VERSION, RefusalReason, Refused, ToStore,
 };
 use leasehold_proto::types::FrontendId;
 use leasehold_proto::v1;
@@ -78,7 +78,7 @@ impl FrontendSession for SessionService {
             Ok(caller) => caller,
             Err(status) => {
                 // Log reference: The store rejected a frontend; see `reason`. Common causes are a wrong role or
-                // name in the certificate, and upgrading frontends before store nodes.
+                // name in the certificate, and a frontend whose release is too old or too new.
                 tracing::warn!(event = "session_refused", peer = %peer.address, reason = status.message(), "frontend session rejected");
                 outbound.push(refused(RefusalReason::Forbidden, status.message()));
                 drop(outbound);
@@ -145,15 +145,14 @@ impl FrontendSession for SessionService {
 /// Reports to Raft how much of this cluster's log a frontend has seen (R11).
 fn record_witness(node: &RaftNode<Replica>, hello: &Hello) {
     let saved = hello.predecessor.position.map(Into::into);
-    let Some(session) = hello.evidence().or(saved) else {
+    let Some(session) = hello.previous.as_deref().cloned().or(saved) else {
         return;
     };
 
     let machine = &node.replica().lock().machine;
     // After a crash, a young cluster's identity may be only in the log, which is not applied without a leader.
     let may_be_own = machine.cluster().is_none_or(|(_, incarnation)| {
-        session.epoch.incarnation() == incarnation
-            && (session.cluster.is_none() || session.cluster == machine.cluster_id())
+        session.epoch.incarnation() == incarnation && session.cluster == machine.cluster_id()
     });
     if may_be_own {
         let open = machine
@@ -222,7 +221,7 @@ fn log_if_waiting(replica: &SharedReplica, in_flight: &InFlight, hello: &Hello) 
             %frontend,
             "a frontend is not in the network configuration: add it to a [[relationship]] or to [auto]"
         );
-    } else if hello.evidence().is_none() {
+    } else if hello.previous.is_none() {
         tracing::info!(
             event = "frontend_waits",
             %frontend,
@@ -290,6 +289,15 @@ async fn read_hello(
         return Err(NoHello::refused(RefusalReason::Forbidden, status.message()));
     }
 
+    if hello.level < FRONTEND_LEVEL {
+        let detail = format!(
+            "frontend `{}` runs a release before 0.5.0, which this store does not serve: upgrade the frontend; \
+             see \"Upgrade an older release\" in docs/guides/maintenance.md",
+            hello.frontend
+        );
+        return Err(NoHello::refused(RefusalReason::Forbidden, &detail));
+    }
+
     match ToStore::try_from(&first) {
         Ok(ToStore::Hello(valid)) => {
             hellos.record(hello);
@@ -309,7 +317,6 @@ async fn serve(
     state: &QueueState,
     permit: &StreamPermit,
 ) {
-    let mut seen_heartbeat = false;
     loop {
         // `notified` comes before the check, so that no wake-up is missed.
         let progress = state.progress.notified();
@@ -330,9 +337,9 @@ async fn serve(
         let Ok(Some(raw)) = message else { break };
 
         if let Some(Body::Heartbeat(heartbeat)) = &raw.body
-            && (!std::mem::replace(&mut seen_heartbeat, true) || heartbeat.process.is_some())
+            && let Some(process) = &heartbeat.process
         {
-            let process = v1::ProcessInfo::sanitized(heartbeat.process.as_ref());
+            let process = process.sanitized();
             replica.lock().receive_report(frontend, process);
         }
 

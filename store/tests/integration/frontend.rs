@@ -5,17 +5,17 @@ use super::cluster::{Cluster, TIMEOUT};
 use leasehold_model::host::{HostEvent, Reservation};
 use leasehold_model::network::Network;
 use leasehold_model::session::{
-    BatchOutcome, FromStore, Heartbeat, Hello, RangeRequest, RefusalReason, Refused, SessionBatch,
-    StoreEvent, ToStore, Welcome,
+    BatchOutcome, FromStore, Heartbeat, Hello, PreviousSession, RangeRequest, RefusalReason,
+    Refused, SessionBatch, StoreEvent, ToStore, Welcome,
 };
-use leasehold_proto::frontend_level::FrontendLevel;
 use leasehold_proto::lease::{Lease, LeaseUpdate, UpdateKind};
 use leasehold_proto::reconfigure::{ReconfigureCommand, ReconfigureSecret};
 use leasehold_proto::registration::Registration;
 use leasehold_proto::time::{ClusterTime, Lifetime};
 use leasehold_proto::trace::TraceFilter;
 use leasehold_proto::types::{
-    BindingKey, Duid, Epoch, FrontendId, IaKind, Iaid, LogIndex, Prefix, RangeId, UpdateSeq,
+    BindingKey, ClusterId, Duid, Epoch, FrontendId, IaKind, Iaid, LogIndex, Prefix, RangeId,
+    UpdateSeq,
 };
 use leasehold_proto::v1;
 use leasehold_proto_grpc::identity::Role;
@@ -67,6 +67,7 @@ impl Connection {
 
 pub(crate) struct Frontend {
     pub(crate) name: String,
+    cluster: ClusterId,
     pub(crate) epoch: Epoch,
     index: LogIndex,
     pub(crate) loaded: bool,
@@ -78,7 +79,6 @@ pub(crate) struct Frontend {
     pub(crate) leases: BTreeMap<Prefix, Arc<Lease>>,
     pub(crate) registered: BTreeMap<u128, Arc<Registration>>,
     pub(crate) reserved: BTreeMap<Prefix, Arc<Reservation>>,
-    pub(crate) level: FrontendLevel,
     pub(crate) outcomes: Vec<BatchOutcome>,
     pub(crate) live: BTreeMap<String, bool>,
     pub(crate) draining: bool,
@@ -95,6 +95,7 @@ impl Frontend {
     pub(crate) fn new(name: &str) -> Self {
         Self {
             name: name.into(),
+            cluster: ClusterId::NONE,
             epoch: Epoch::NONE,
             index: LogIndex(0),
             loaded: false,
@@ -113,12 +114,18 @@ impl Frontend {
             connects: 0,
             is_unlisted: false,
             reserved: BTreeMap::new(),
-            level: FrontendLevel::CURRENT,
             connection: None,
         }
     }
 
     pub(crate) fn hello(&self) -> ToStore {
+        let previous = self.epoch.known().map(|epoch| PreviousSession {
+            cluster: self.cluster,
+            epoch,
+            index: self.index,
+            network_version: self.network.as_ref().map_or(0, |network| network.version),
+            ..PreviousSession::default()
+        });
         ToStore::Hello(Hello {
             predecessor: Default::default(),
             frontend: FrontendId::new(&self.name).unwrap(),
@@ -126,8 +133,7 @@ impl Frontend {
             resume_index: self.index,
             loaded: self.loaded,
             host: None,
-            level: self.level,
-            previous: None,
+            previous: previous.map(Box::new),
         })
     }
 
@@ -183,6 +189,7 @@ impl Frontend {
 
     fn on_welcome(&mut self, welcome: &Welcome) {
         assert!(self.epoch.is_none() || self.epoch == welcome.epoch);
+        self.cluster = welcome.cluster;
         self.epoch = welcome.epoch;
         self.index = welcome.index;
         self.loaded &= welcome.resumed;

@@ -2,7 +2,6 @@
 
 use super::cluster::{Cluster, network};
 use super::frontend::Frontend;
-use leasehold_proto::frontend_level::FrontendLevel;
 use leasehold_proto::lease::LeaseUpdate;
 use leasehold_proto::types::{PoolId, Prefix};
 use leasehold_proto::v1;
@@ -18,14 +17,13 @@ fn host(name: &str, duid: &[u8], fixed: Prefix) -> v1::Host {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn hosts_are_refused_with_an_older_frontend_or_an_oversized_request() {
+async fn an_oversized_request_for_hosts_is_refused() {
     let cluster = Cluster::start(None).await;
     cluster.apply_network(network()).await;
-    let mut old = Frontend::new("fe-a");
-    old.level = FrontendLevel::FIRST;
-    old.ready(&cluster).await;
+    let mut a = Frontend::new("fe-a");
+    a.ready(&cluster).await;
     let mut admin = cluster.admin_at(&cluster.leader().await);
-    let one = host("h", &[0, 3, 1], old.address(1));
+    let one = host("h", &[0, 3, 1], a.address(1));
     let large = v1::Host {
         hostname: "n".repeat(1 << 20),
         ..one.clone()
@@ -41,36 +39,6 @@ async fn hosts_are_refused_with_an_older_frontend_or_an_oversized_request() {
             .unwrap_err();
         assert_eq!(refused.code(), Code::InvalidArgument);
     }
-    let put = v1::PutHostsRequest {
-        hosts: vec![one.clone()],
-        replace: false,
-        ..Default::default()
-    };
-    let apply = v1::ApplyNetworkRequest {
-        network: Some(v1::Network {
-            hosts: vec![one],
-            ..network()
-        }),
-        ..Default::default()
-    };
-    for refused in [
-        admin.put_hosts(put).await.unwrap_err(),
-        admin.apply_network(apply).await.unwrap_err(),
-    ] {
-        assert!(
-            refused.message().contains("upgrade fe-a first"),
-            "{refused}"
-        );
-    }
-    assert_eq!(
-        cluster
-            .apply_network(v1::Network {
-                legacy: true,
-                ..network()
-            })
-            .await,
-        2
-    );
     cluster.stop().await;
 }
 

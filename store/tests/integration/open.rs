@@ -63,13 +63,9 @@ async fn status_warns_of_open_interfaces_and_unknown_links() {
         }
         tokio::time::sleep(std::time::Duration::from_millis(5)).await;
     }
-    let [warning, unknown, release] = &warnings[..] else {
+    let [warning, unknown] = &warnings[..] else {
         panic!("{warnings:?}")
     };
-    assert!(
-        release.contains("upgrade fe-a (0.1.0)"),
-        "it reports no version, like the first release: {release}"
-    );
     assert!(
         unknown.starts_with("fe-a: interface eth2 has `link = \"home\"`"),
         "{unknown}"

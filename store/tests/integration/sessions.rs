@@ -3,7 +3,9 @@
 use super::ca::TestCa;
 use super::cluster::{Cluster, network, until};
 use super::frontend::{Connection, Frontend};
-use leasehold_model::session::{FromStore, PROTOCOL_VERSION, RefusalReason, ToStore};
+use leasehold_model::session::{
+    FRONTEND_LEVEL, FromStore, PROTOCOL_VERSION, RefusalReason, ToStore,
+};
 use leasehold_proto::v1;
 use leasehold_proto_grpc::identity::Role;
 use std::collections::BTreeSet;
@@ -348,5 +350,28 @@ async fn new_sessions_are_rate_limited_per_frontend() {
         refused.detail
     );
     assert!(matches!(open("fe-b").await, Some(FromStore::Welcome(_))));
+    cluster.stop().await;
+}
+
+// Covers FO-110.
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn a_frontend_before_the_previous_release_is_told_to_upgrade() {
+    let cluster = Cluster::start(None).await;
+    cluster.apply_network(network()).await;
+    let mut hello = v1::FrontendMessage::from(&Frontend::new("fe-a").hello());
+    if let Some(v1::frontend_message::Body::Hello(hello)) = &mut hello.body {
+        hello.level = FRONTEND_LEVEL - 1;
+    }
+
+    let channel = cluster.channel(&cluster.leader().await, Role::Frontend, "fe-a");
+    let mut connection = Connection::open(channel).await.unwrap();
+    connection.sender.send(hello).await.unwrap();
+
+    let refused = connection.refused().await;
+    assert_eq!(refused.reason, RefusalReason::Forbidden);
+    assert!(
+        refused.detail.contains("upgrade the frontend"),
+        "{refused:?}"
+    );
     cluster.stop().await;
 }

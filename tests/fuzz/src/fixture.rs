@@ -373,7 +373,6 @@ impl Fixture {
             self.event(StoreEvent::Batch(BatchOutcome {
                 sequence,
                 unseen: Default::default(),
-                decides_lines: true,
                 stamp,
                 extended,
                 refused,

@@ -288,7 +288,6 @@ impl Ledger {
         events.push(StoreEvent::Batch(BatchOutcome {
             sequence: batch.sequence,
             unseen: Default::default(),
-            decides_lines: true,
             stamp: ClusterTime::from_millis(1_000_000 + self.index.0),
             extended: self.extends.load(Ordering::SeqCst),
             refused: vec![],

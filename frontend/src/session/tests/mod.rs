@@ -5,7 +5,6 @@ pub(crate) mod fake_store;
 mod reconnect;
 mod windows;
 
-use leasehold_proto::frontend_level::FrontendLevel;
 use std::time::Duration;
 
 use leasehold_model::session::{FromStore, Hello, ToStore, Welcome};
@@ -95,7 +94,6 @@ fn hello() -> ToStore {
         resume_index: LogIndex(0),
         loaded: false,
         host: None,
-        level: FrontendLevel::CURRENT,
         previous: None,
         predecessor: Default::default(),
     })

@@ -23,5 +23,5 @@ pub use facts::{Facts, RelayFacts};
 pub use index::{Candidates, ExpressionIndex};
 pub use inputs::Input;
 pub use names::kea_names;
+pub(crate) use parse::string_literals;
 pub use parse::{ParseError, SIZE_MAX};
-pub(crate) use parse::{needs_fifth_release, string_literals};

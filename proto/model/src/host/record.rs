@@ -4,7 +4,6 @@ use super::key::{HostKey, KeyField, KeyFields};
 use crate::line::IdentifyBy;
 use crate::options::{Options, stored_options};
 use leasehold_proto::convert::{self, ConvertError};
-use leasehold_proto::frontend_level::FrontendLevel;
 use leasehold_proto::lifetimes::LifetimeHint;
 use leasehold_proto::time::Lifetime;
 use leasehold_proto::types::Prefix;
@@ -80,36 +79,6 @@ static NO_SETTINGS: HostSettings = HostSettings {
 };
 
 impl Host {
-    /// The oldest frontends that read this host correctly when the store sends it.
-    #[must_use]
-    pub fn frontend_level(&self) -> FrontendLevel {
-        let HostSettings {
-            identify_by,
-            answer,
-            options,
-            ..
-        } = self.settings();
-
-        if options.needs_fifth_release() {
-            return FrontendLevel::FIFTH;
-        }
-        if !identify_by.is_empty()
-            || answer.is_some()
-            || options.needs_fourth_release()
-            || self.is_roaming()
-        {
-            return FrontendLevel::FOURTH;
-        }
-        if self.key.iaid().is_some()
-            || self.key.has_several_link_layers()
-            || !self.settings().suffixes.is_empty()
-            || !self.settings().options.unset.is_empty()
-        {
-            return FrontendLevel::THIRD;
-        }
-        FrontendLevel::SECOND
-    }
-
     /// Set if the host is the answer to a lookup.
     #[must_use]
     #[inline]

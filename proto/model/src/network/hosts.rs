@@ -3,13 +3,10 @@
 use super::auto::configured_name;
 use super::defaults;
 use super::model::{Link, Network};
-use crate::expression;
 use crate::host::{FixedBounds, Host, HostKey, KeyField};
 use crate::line::{IdentifyBy, has_pseudo_duid};
 use crate::options::Options;
-use crate::options::grammar::Type;
 use crate::pool::Pool;
-use leasehold_proto::frontend_level::FrontendLevel;
 use leasehold_proto::lifetimes::LifetimeHint;
 use leasehold_proto::lifetimes::Timers;
 use leasehold_proto::time::Lifetime;
@@ -43,16 +40,6 @@ pub fn resolved_hosts(wire: &v1::Network) -> Cow<'_, [v1::Host]> {
             .collect(),
         _ => Cow::Borrowed(&wire.hosts),
     }
-}
-
-fn has_only_first_release_fields(host: &v1::Host) -> bool {
-    let plain = v1::Host {
-        name: host.name.clone(),
-        duid: host.duid.clone(),
-        options: host.options.clone(),
-        ..Default::default()
-    };
-    *host == plain
 }
 
 impl Link {
@@ -95,57 +82,6 @@ impl Network {
         self.hosts.get(*self.indexes.host_keys.get(key)?)
     }
 
-    /// The oldest frontends that read this network correctly.
-    #[must_use]
-    pub fn frontend_level(&self) -> FrontendLevel {
-        if self.needs_fifth_release() {
-            FrontendLevel::FIFTH
-        } else if self.needs_fourth_release() {
-            FrontendLevel::FOURTH
-        } else if self.needs_third_release() {
-            FrontendLevel::THIRD
-        } else if self.needs_second_release() {
-            FrontendLevel::SECOND
-        } else {
-            FrontendLevel::FIRST
-        }
-    }
-
-    fn needs_fifth_release(&self) -> bool {
-        let wire = &self.wire;
-        let link_names = wire.links.iter().flat_map(|link| &link.names);
-        let rules = link_names.chain(&wire.names).map(|names| &names.rule);
-        let lines = wire.links.iter().map(|link| &link.identify_by);
-        let tests = wire.classes.iter().map(|class| &class.test);
-        let mut expressions = rules.chain(lines).chain(tests);
-
-        expressions.any(|text| expression::needs_fifth_release(text))
-            || self.option_scopes().any(Options::needs_fifth_release)
-            || self
-                .hosts
-                .iter()
-                .any(|host| host.frontend_level() == FrontendLevel::FIFTH)
-    }
-
-    fn needs_fourth_release(&self) -> bool {
-        self.links
-            .iter()
-            .any(|link| link.identify_by.is_some() || link.lookup.is_some())
-            || self.option_scopes().any(Options::needs_fourth_release)
-            || self
-                .hosts
-                .iter()
-                .any(|host| host.frontend_level() == FrontendLevel::FOURTH)
-    }
-
-    fn needs_third_release(&self) -> bool {
-        self.hosts
-            .iter()
-            .any(|host| host.frontend_level() >= FrontendLevel::THIRD)
-            || self.wire.merge_vendor_options == Some(true)
-            || self.has_unset_or_signed_options()
-    }
-
     /// The options of every scope other than hosts.
     fn option_scopes(&self) -> impl Iterator<Item = &Options> {
         std::iter::once(&self.options)
@@ -159,30 +95,6 @@ impl Network {
     pub fn has_computed_options(&self) -> bool {
         self.option_scopes()
             .any(|options| !options.computed.is_empty())
-    }
-
-    fn has_unset_or_signed_options(&self) -> bool {
-        let mut types = self
-            .wire
-            .definitions
-            .iter()
-            .flat_map(|definition| Type::parse(&definition.r#type));
-        self.option_scopes()
-            .any(|options| !options.unset.is_empty())
-            || types.any(|ty| ty.has_signed_integer())
-    }
-
-    fn needs_second_release(&self) -> bool {
-        self.wire
-            .hosts
-            .iter()
-            .any(|host| !has_only_first_release_fields(host))
-            || self.classes.iter().any(|class| {
-                class.tests.is_empty()
-                    || class.expression.is_some()
-                    || class.preference.is_some()
-                    || class.limits.is_some()
-            })
     }
 
     #[must_use]

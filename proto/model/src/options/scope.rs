@@ -1,7 +1,6 @@
 //! Encoded option values, set on the network, a link, a pool, a class or a host, and their inheritance (OP-05).
 
 use super::catalogue::{VENDOR_OPTS, enterprise_of};
-use crate::expression;
 use leasehold_proto::v1::{self, OptionPath};
 use std::borrow::Cow;
 
@@ -44,22 +43,6 @@ pub struct Options {
 }
 
 impl Options {
-    /// Whether release 0.3.0 would drop one of these options, or refuse it for not being forced.
-    pub(crate) fn needs_fourth_release(&self) -> bool {
-        !self.computed.is_empty()
-            || self
-                .values
-                .iter()
-                .any(|value| !value.forced && !super::is_requestable(value.code))
-    }
-
-    /// Whether release 0.4.0 would refuse one of these options.
-    pub(crate) fn needs_fifth_release(&self) -> bool {
-        self.computed
-            .iter()
-            .any(|option| expression::needs_fifth_release(&option.expression))
-    }
-
     pub const NONE: Self = Self {
         values: Vec::new(),
         unset: Vec::new(),

@@ -14,7 +14,6 @@ pub use previous::PreviousSession;
 
 use crate::host::{HostEvent, HostKey};
 use crate::network::Network;
-use leasehold_proto::frontend_level::FrontendLevel;
 use leasehold_proto::lease::{Lease, LeaseExtra, LeaseUpdate};
 use leasehold_proto::reconfigure::{ReconfigureCommand, ReconfigureSecret};
 use leasehold_proto::registration::{Registration, RegistrationUpdate};
@@ -30,9 +29,12 @@ use std::sync::Arc;
 /// Health of a client-facing interface (RFC 7031 §4.7). Needs no validation, so the Protobuf type is used directly.
 pub use leasehold_proto::v1::InterfaceHealth;
 
-/// The session protocol version. The store refuses unknown versions, but must keep supporting version 3 for frontends
-/// of the first release.
+/// The session protocol version. The store refuses any other.
 pub const PROTOCOL_VERSION: u32 = 3;
+
+/// Increases with each release whose networks, hosts or messages an earlier frontend would misread, because it ignores
+/// unknown Protobuf fields. The store refuses frontends below the level of the previous release, which is the same.
+pub const FRONTEND_LEVEL: u32 = 4;
 
 /// From a frontend to the store.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -67,8 +69,6 @@ pub enum ToStore {
 }
 
 /// Asks the owner of a range to report an IA's leases, after assigning one if there is none.
-///
-/// It is encoded as an inquiry, so that older releases still assign or deny the named address.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Referral {
     pub inquiry: Inquiry,
@@ -109,30 +109,12 @@ pub struct Hello {
     pub resume_index: LogIndex,
     /// Whether a load was completed in this session.
     pub loaded: bool,
-    pub level: FrontendLevel,
     /// Identifies the frontend's machine, if possible (R6).
     pub host: Option<HostProof>,
     /// The latest session of this process, whether or not it is being resumed (R11).
     pub previous: Option<Box<PreviousSession>>,
     /// Empty once this process has had a session (R12).
     pub predecessor: Predecessor,
-}
-
-impl Hello {
-    /// `previous`, or as much of it as a frontend of release 0.2.0 or earlier reveals. Its pools could be anywhere.
-    #[must_use]
-    pub fn evidence(&self) -> Option<PreviousSession> {
-        if let Some(previous) = &self.previous {
-            return Some(PreviousSession::clone(previous));
-        }
-
-        Some(PreviousSession {
-            epoch: self.resume_epoch.known()?,
-            index: self.resume_index,
-            spans: vec![(0, u128::MAX)],
-            ..PreviousSession::default()
-        })
-    }
 }
 
 /// Identifies a machine's boot and the exclusive lock that a frontend process holds until it exits (R6). The same
@@ -404,7 +386,7 @@ pub enum StoreEvent {
     Batch(BatchOutcome),
     /// A lease record has changed. Changes by this session's own promises are not sent.
     Lease(Arc<Lease>),
-    /// The store has dropped the record of this free lease. Frontends of the first release read it as `Lease`.
+    /// The store has dropped the record of this free lease.
     Forgotten(Arc<Lease>),
     /// A range was granted, closed, returned or reopened.
     Range(RangeRecord),
@@ -450,8 +432,6 @@ pub struct BatchOutcome {
     /// Updates that had no effect. All others were applied, and acknowledged up to their `ack_until`.
     pub refused: Vec<UpdateOutcome>,
     pub unseen: Unseen,
-    /// Whether the store decides which line gets a reservation that several relays match (R10). Release 0.4.0 does not.
-    pub decides_lines: bool,
 }
 
 /// A refused update.

@@ -18,7 +18,7 @@ use super::answer::{self, LastUse};
 use super::client::Client;
 use super::removals::Removals;
 use super::results::LookupResult;
-use crate::machine::{FORMAT_DEVICE_ANSWERS, FORMAT_RADIUS_LOGINS, Machine, Obstacle};
+use crate::machine::{Machine, Obstacle};
 
 /// An answer this new is in use although its client has no lease yet.
 const EXCHANGE_TIME: Duration = Duration::from_secs(10);
@@ -253,9 +253,7 @@ impl Resolution {
     ) -> LookupResult {
         let Some(host) = client.answer_of_session(user) else {
             // The server sends the client's attributes only once its sessions have ended.
-            if records_logins(client.machine) {
-                self.stop_sessions.extend(client.open_sessions(user));
-            }
+            self.stop_sessions.extend(client.open_sessions(user));
             return LookupResult::new(LookupOutcome::Refused, "its user is already logged in");
         };
 
@@ -266,7 +264,7 @@ impl Resolution {
         result
     }
 
-    fn store(&mut self, client: &Client<'_>, now: ClusterTime, mut host: v1::Host) -> LookupResult {
+    fn store(&mut self, client: &Client<'_>, now: ClusterTime, host: v1::Host) -> LookupResult {
         let Client {
             machine,
             network,
@@ -274,16 +272,6 @@ impl Resolution {
             keys,
             ..
         } = client;
-
-        // Nodes of the previous release would drop the field, and so differ from the others.
-        if !records_logins(machine)
-            && let Some(user) = host
-                .answer
-                .as_mut()
-                .and_then(|answer| answer.radius.as_mut())
-        {
-            user.login = None;
-        }
 
         let host = match answer::complete(host, network, query, keys, client.own_answer(), now) {
             Ok(host) => host,
@@ -357,7 +345,7 @@ impl Resolution {
         };
 
         for (prefix, other) in rivals(machine, host) {
-            if other.answer().is_none() || is_inherited(machine, other, host) {
+            if other.answer().is_none() || is_for_same_device(other, host) {
                 continue;
             }
 
@@ -452,16 +440,6 @@ fn shows_system_works(doubtful: &Verdict, probe: &Verdict) -> bool {
         }
         _ => matches!(probe, Verdict::Accepted(_) | Verdict::LoggedIn(_)),
     }
-}
-
-/// Whether answers record the name with which their client logged in to RADIUS.
-fn records_logins(machine: &Machine) -> bool {
-    machine.format() >= FORMAT_RADIUS_LOGINS
-}
-
-/// Whether the state machine passes the reservations of `old` to `new`, as it does for a device's new DUID.
-fn is_inherited(machine: &Machine, old: &Host, new: &Host) -> bool {
-    machine.format() >= FORMAT_DEVICE_ANSWERS && is_for_same_device(old, new)
 }
 
 fn not_committed() -> LookupResult {

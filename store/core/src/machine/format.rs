@@ -9,6 +9,9 @@
 /// Version 6 keeps the subscribers of a reservation apart.
 pub const FORMAT_VERSION: u32 = 6;
 
+/// The format of the previous release, and the oldest that a leader writes.
+pub const FORMAT_PREVIOUS_RELEASE: u32 = 6;
+
 /// The format of the first release, and the oldest supported one.
 pub const FORMAT_FIRST: u32 = 2;
 

@@ -2,7 +2,6 @@
 
 use super::traces::TraceId;
 use leasehold_model::session::{Heartbeat, Hello, Inquiry, Liveness};
-use leasehold_proto::frontend_level::FrontendLevel;
 use leasehold_proto::time::LocalTime;
 use leasehold_proto::types::{Epoch, FrontendId, LogIndex, Prefix, RangeId, UpdateSeq};
 use std::collections::{BTreeMap, VecDeque};
@@ -38,7 +37,6 @@ pub(super) enum Proposal {
 #[derive(Debug)]
 pub(super) struct Connection {
     pub(super) frontend: FrontendId,
-    pub(super) level: FrontendLevel,
     /// Its proposals are held during the head start of a new leader (R11).
     pub(super) awaits_survivors: bool,
     /// The process has the state of a cluster that this one replaces.

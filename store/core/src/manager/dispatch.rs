@@ -2,7 +2,6 @@
 
 use super::connection::{Connection, ConnectionId, Proposal, Token};
 use super::eviction::has_ended;
-use super::hosts;
 use super::state::{ManagerOutput, SessionManager};
 use super::survivors::Survivors;
 use crate::machine::{Applied, Event, Machine, Outcome, SessionView};
@@ -164,16 +163,11 @@ impl SessionManager {
         let connected: Vec<(Epoch, ConnectionId)> =
             self.by_epoch.iter().map(|(e, id)| (*e, *id)).collect();
         for (epoch, id) in connected {
-            let Some(Connection {
-                frontend, level, ..
-            }) = self.connections.get(&id)
-            else {
+            let Some(Connection { frontend, .. }) = self.connections.get(&id) else {
                 continue;
             };
 
-            if hosts::would_misread(*level, &events) {
-                self.refuse_outdated(id);
-            } else if is_new_network && !self.admits(id, epoch, machine) {
+            if is_new_network && !self.admits(id, epoch, machine) {
                 let frontend = frontend.clone();
                 self.refuse_unknown_frontend(id, &frontend);
             } else if machine.is_evicted(epoch) && !self.needs_last_entry(id, epoch, &events) {

@@ -2,9 +2,9 @@
 
 use super::connection::{Connection, ConnectionId, Load, Progress, Proposal, Stream, Token};
 use super::eviction::has_ended;
-use super::hosts::{self, would_misread};
+use super::hosts;
 use super::state::{ManagerOutput, SessionManager};
-use crate::machine::{Command, FORMAT_RECOVERY, Machine, SessionOrigin, SessionView};
+use crate::machine::{Command, Machine, SessionOrigin, SessionView};
 use leasehold_model::session::{
     FromStore, Hello, PreviousSession, RefusalReason, StoreEvent, StreamEntry, ToStore, Welcome,
 };
@@ -26,7 +26,7 @@ impl SessionManager {
         machine: &Machine,
     ) {
         let frontend = hello.frontend.clone();
-        let evidence = hello.evidence();
+        let evidence = hello.previous.as_deref().cloned();
         self.add_connection(now, id, &hello, evidence.as_ref(), machine);
 
         // A rolled-back log soon reaches its old length again, so count only entries that the frontend can have seen.
@@ -43,18 +43,12 @@ impl SessionManager {
         if let (SessionOrigin::Unknown { .. }, Some(session)) = (origin, evidence) {
             // Only a commit can tell data loss from a stale leader. In both cases, a Welcome would make the frontend
             // forget acknowledgements that it has received (FO-905).
-            if records_data_loss(machine) {
-                let report = Command::ReportSession {
-                    frontend,
-                    session: Box::new(session),
-                    sent,
-                };
-                self.propose(now, id, Proposal::Report, report);
-            } else {
-                let detail =
-                    "this node is behind the session: another node is the leader, or data was lost";
-                self.refuse(id, RefusalReason::NotLeader, detail);
-            }
+            let report = Command::ReportSession {
+                frontend,
+                session: Box::new(session),
+                sent,
+            };
+            self.propose(now, id, Proposal::Report, report);
             return;
         }
 
@@ -64,9 +58,6 @@ impl SessionManager {
         }
         if !self.admits(id, hello.resume_epoch, machine) {
             self.refuse_unknown_frontend(id, &frontend);
-            return;
-        }
-        if self.refuse_if_outdated(id, machine) {
             return;
         }
 
@@ -119,7 +110,6 @@ impl SessionManager {
         });
         let connection = Connection {
             frontend: hello.frontend.clone(),
-            level: hello.level,
             awaits_survivors: self.survivors.must_precede(evidence, machine),
             has_handover,
             opening: None,
@@ -175,10 +165,6 @@ impl SessionManager {
     /// since.
     fn can_resume(&self, hello: &Hello) -> bool {
         hello.loaded
-            && !self
-                .history
-                .above(hello.resume_index)
-                .any(|entry| would_misread(hello.level, &entry.events))
             && self.history.reaches_back_to(hello.resume_index)
             && self
                 .joined
@@ -229,9 +215,6 @@ impl SessionManager {
         // The configuration may have changed since the Hello.
         if !self.admits(id, epoch, machine) {
             self.refuse_unknown_frontend(id, &session.frontend);
-            return;
-        }
-        if self.refuse_if_outdated(id, machine) {
             return;
         }
 
@@ -397,9 +380,6 @@ impl SessionManager {
         match message {
             _ if machine.is_rolled_back() => self.refuse_after_data_loss(id, machine),
             ToStore::Batch(batch) if batch.epoch == epoch => {
-                if self.refuse_if_unconfirmed(id, &batch, machine) {
-                    return;
-                }
                 let proposal = Proposal::Batch {
                     closing: batch.closing,
                 };
@@ -485,11 +465,6 @@ impl SessionManager {
                 .is_some_and(|c| c.frontend == *frontend)
         })
     }
-}
-
-/// Whether a report of an unknown session can be committed as evidence of data loss (R11).
-fn records_data_loss(machine: &Machine) -> bool {
-    machine.format() >= FORMAT_RECOVERY
 }
 
 /// The last session of a restarted frontend, according to the position that it saved on disk (R11).

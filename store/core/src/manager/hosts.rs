@@ -1,15 +1,10 @@
-//! Sends hosts and reservations during a load, and refuses frontends that do not support them.
-//!
-//! A first-release frontend would assign reserved addresses to any client. It is refused before it can acknowledge a
-//! reservation, so the state machine waits for it like any unreachable session.
+//! Sends hosts and reservations during a load.
 
-use super::connection::{ConnectionId, Load};
-use super::state::SessionManager;
-use crate::machine::{Event, Machine};
+use super::connection::Load;
+use crate::machine::Machine;
 use leasehold_model::host::{HostEvent, HostKey};
-use leasehold_model::session::{LoadChunk, RefusalReason, SessionBatch, StoreEvent};
-use leasehold_proto::frontend_level::FrontendLevel;
-use leasehold_proto::types::{FrontendId, Prefix, UpdateSeq};
+use leasehold_model::session::LoadChunk;
+use leasehold_proto::types::Prefix;
 use leasehold_proto::v1;
 use std::sync::Arc;
 
@@ -101,72 +96,4 @@ pub(super) fn requested(machine: &Machine, tag: v1::QueryTag, keys: &[HostKey]) 
         }
     }
     chunk
-}
-
-/// Whether a frontend of this level would misread one of the events.
-pub(super) fn would_misread(level: FrontendLevel, events: &[Event]) -> bool {
-    let needed = |event: &Event| match &event.event {
-        StoreEvent::Host(HostEvent::Host(host)) => host.frontend_level(),
-        StoreEvent::Host(_) => FrontendLevel::SECOND,
-        StoreEvent::Network(network) => network.frontend_level(),
-        _ => FrontendLevel::FIRST,
-    };
-    level < FrontendLevel::CURRENT && events.iter().any(|event| level < needed(event))
-}
-
-impl SessionManager {
-    /// Connected frontends that would be refused if the configuration needed this level.
-    pub fn frontends_below(&self, level: FrontendLevel) -> impl Iterator<Item = &FrontendId> {
-        self.connections
-            .values()
-            .filter(move |connection| connection.level < level)
-            .map(|connection| &connection.frontend)
-    }
-
-    /// Refuses the connection if the frontend would misread the configuration. Returns whether it did.
-    pub(super) fn refuse_if_outdated(&mut self, id: ConnectionId, machine: &Machine) -> bool {
-        let refuses = self.connections.get(&id).is_some_and(|connection| {
-            connection.level < FrontendLevel::CURRENT && connection.level < machine.frontend_level()
-        });
-        if refuses {
-            self.refuse_outdated(id);
-        }
-        refuses
-    }
-
-    /// Refuses the first batch of an older frontend that would give out unconfirmed records (R11). Without that batch,
-    /// it cannot serve. Returns whether it was refused.
-    ///
-    /// A frontend that stayed up is accepted, because the handover in its first batch corrects those records, unless
-    /// its network is newer than the restored one.
-    pub(super) fn refuse_if_unconfirmed(
-        &mut self,
-        id: ConnectionId,
-        batch: &SessionBatch,
-        machine: &Machine,
-    ) -> bool {
-        let refuses = batch.sequence == UpdateSeq(1)
-            && batch
-                .handover
-                .as_ref()
-                .is_none_or(|part| part.network_version > machine.restored_network_version())
-            && machine.unconfirmed() != (0, 0)
-            && self
-                .connections
-                .get(&id)
-                .is_some_and(|connection| connection.level < FrontendLevel::THIRD);
-
-        if refuses {
-            let detail = "the cluster was restored and has unconfirmed leases or reservations, which this frontend's \
-                 release could assign twice: upgrade the frontend";
-            self.refuse(id, RefusalReason::Forbidden, detail);
-        }
-        refuses
-    }
-
-    pub(super) fn refuse_outdated(&mut self, id: ConnectionId) {
-        let detail = "the cluster uses host reservations or settings that this frontend's release does not support: \
-             upgrade the frontend";
-        self.refuse(id, RefusalReason::Forbidden, detail);
-    }
 }

@@ -6,8 +6,7 @@
 //! and by then the requester has been sent every event that the result depends on. An inquiry that cannot be resolved
 //! is dropped; the requester soon times out.
 //!
-//! Inquiries go through the store because a relay may reach only one partner. They are encoded as fetches so that
-//! older releases can parse them; with such a release on the path, the client gets no response.
+//! Inquiries go through the store because a relay may reach only one partner.
 
 use super::connection::{Connection, ConnectionId, Token};
 use super::state::{ManagerOutput, SessionManager};

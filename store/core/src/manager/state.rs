@@ -10,7 +10,6 @@ use super::traces::Traces;
 use crate::machine::Command;
 use leasehold_model::network::Network;
 use leasehold_model::session::{FromStore, Heartbeat, RefusalReason, Refused};
-use leasehold_proto::frontend_level::FrontendLevel;
 use leasehold_proto::time::LocalTime;
 use leasehold_proto::types::{Epoch, FrontendId, LinkId, LogIndex, RelationshipId};
 use std::collections::{BTreeMap, BTreeSet};
@@ -245,13 +244,13 @@ impl SessionManager {
         self.by_epoch.len()
     }
 
-    /// The connection and level of each frontend's newest connected session.
+    /// The connection of each frontend's newest connected session.
     #[must_use]
-    pub fn latest_connections(&self) -> BTreeMap<FrontendId, (ConnectionId, FrontendLevel)> {
+    pub fn latest_connections(&self) -> BTreeMap<FrontendId, ConnectionId> {
         let mut latest = BTreeMap::new();
         for id in self.by_epoch.values() {
             if let Some(connection) = self.connections.get(id) {
-                latest.insert(connection.frontend.clone(), (*id, connection.level));
+                latest.insert(connection.frontend.clone(), *id);
             }
         }
         latest

@@ -37,10 +37,6 @@ impl Survivors {
         let Some(session) = session else {
             return true;
         };
-        // Frontends of release 0.2.0 report neither their cluster nor its network.
-        if session.cluster.is_none() {
-            return false;
-        }
 
         // A frontend of a replaced cluster knows nothing of this one's log. Right after the restore it goes first all the
         // same, because the others are waiting for its handover.

@@ -59,8 +59,7 @@ impl SessionManager {
         };
         stream.sent_traces = active;
 
-        let mut filters = self.traces.filters();
-        filters.retain(|filter| filter.client.is_known_at(connection.level));
+        let filters = self.traces.filters();
         self.out
             .push(ManagerOutput::Send(id, FromStore::Traces(filters)));
     }

@@ -88,7 +88,7 @@ fn traces(survey: &Survey, sources: &[Source]) -> Vec<Trace> {
         .map(|session| (session, true))
         .chain(recorded);
     let sessions = sessions.map(|(session, is_first_hand)| Trace {
-        is_configured: has_served(&session),
+        is_configured: session.network_version > 0,
         is_first_hand,
         incarnation: Epoch(session.epoch).incarnation().into(),
         leases: session.leases,
@@ -103,11 +103,6 @@ fn traces(survey: &Survey, sources: &[Source]) -> Vec<Trace> {
         id: source.id(),
     });
     sessions.chain(sources).collect()
-}
-
-/// Release 0.2.0 reports neither a cluster ID nor a network version.
-fn has_served(session: &v1::PreviousSession) -> bool {
-    session.network_version > 0 || session.cluster_id == 0
 }
 
 /// Whether the cluster took the place of another one without being restored from it.
@@ -420,13 +415,7 @@ impl Restore {
             .iter()
             .filter_map(|(name, session)| Some((name, session.as_ref()?)))
         {
-            let is_old_release = session.cluster_id == 0;
-            let survives = if is_old_release {
-                source.is_some()
-            } else {
-                session.cluster_id == lost
-            };
-            if !survives || !has_served(session) {
+            if session.cluster_id != lost || session.network_version == 0 {
                 continue;
             }
 
@@ -441,7 +430,7 @@ impl Restore {
             let is_proof = self.lost.is_some()
                 && session.handover_from == 0
                 && (records.is_empty() || records.iter().any(|record| record.frontend == *name));
-            is_complete &= is_proof && (!is_old_release || options.same_network);
+            is_complete &= is_proof;
             if is_proof && session.autonomous {
                 self.serving.insert(name.clone());
             }
@@ -454,7 +443,6 @@ impl Restore {
             self.survivors.extend(leader.connected_frontends().cloned());
             is_complete &= self.lost.is_some();
         }
-        self.survivors.retain(|name| !survey.lacks_handover(name));
 
         let (version, listed) = expected;
         let expected = if version == 0 {

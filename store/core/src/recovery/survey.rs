@@ -69,11 +69,7 @@ impl Node {
 
     /// Whether leases of a cluster that this one replaced may still be valid.
     pub fn is_waiting(&self) -> bool {
-        // Release 0.3.0 reports only `grants_held_until_ms`.
-        self.status
-            .grants_held_until_ms
-            .max(self.status.lost_leases_until_ms)
-            > self.status.cluster_time_ms
+        self.status.lost_leases_until_ms > self.status.cluster_time_ms
     }
 
     /// The names and addresses of the nodes that this one knows.
@@ -209,18 +205,7 @@ impl Survey {
 
         seen.iter()
             .filter_map(|seen| seen.hello.as_ref())
-            .map(|hello| (hello.frontend.clone(), session_of(hello)))
+            .map(|hello| (hello.frontend.clone(), hello.previous.clone()))
             .collect()
     }
-}
-
-/// The session that a frontend had when it sent a Hello.
-fn session_of(hello: &v1::Hello) -> Option<v1::PreviousSession> {
-    // Release 0.2.0 reports no more than this.
-    let resumed = (hello.resume_epoch != 0).then(|| v1::PreviousSession {
-        epoch: hello.resume_epoch,
-        log_index: hello.resume_index,
-        ..Default::default()
-    });
-    hello.previous.clone().or(resumed)
 }

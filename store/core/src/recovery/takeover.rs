@@ -23,7 +23,7 @@ pub enum NoTakeover {
         "the store has {0} voters, so the others may have committed entries without the survivor"
     )]
     NotTwoVoters(usize),
-    #[error("{0} has an unfinished membership change, or runs an older release")]
+    #[error("{0} has an unfinished membership change")]
     Unsettled(String),
     #[error(
         "it needs `--lost {0}`, which confirms that this node's data is gone and that it had not taken over"

@@ -337,48 +337,6 @@ fn forecast_depends_on_the_surviving_frontends() {
     }
 }
 
-/// A Hello of release 0.1.0, or of 0.2.0 if it knows hosts.
-fn old_hello(frontend: &str, knows_hosts: bool, age_ms: u64) -> v1::SeenHello {
-    let hello = v1::Hello {
-        frontend: frontend.into(),
-        resume_epoch: Epoch::new(1, 1).0,
-        knows_hosts,
-        ..Default::default()
-    };
-    v1::SeenHello {
-        hello: Some(hello),
-        age_ms,
-    }
-}
-
-#[test]
-fn no_handover_is_expected_from_the_first_release() {
-    let mut disconnected = survey("eee", 0, &[]);
-    disconnected.nodes[0].info.hellos =
-        vec![old_hello("fe-a", false, 0), old_hello("fe-b", true, 0)];
-    // This is from before fe-b was upgraded.
-    disconnected.nodes[1].info.hellos = vec![old_hello("fe-b", false, 60_000)];
-
-    let mut connected = with_unknown_leases();
-    connected.nodes[0].info.hellos = vec![old_hello("fe-a", false, 60_000)];
-
-    let options = Options {
-        same_network: true,
-        ..lost("")
-    };
-    for (survey, source) in [
-        (disconnected, backup(LOST, 5)),
-        (connected, data(LOST, 10, &[])),
-    ] {
-        let Ok(Plan::Restore(plan)) = plan_restore(&survey, &[source], &options) else {
-            panic!("no restore")
-        };
-        assert_eq!(plan.survivors, ["fe-b".to_owned()].into());
-        assert_eq!(plan.missing, ["fe-a".to_owned()].into());
-        assert_eq!(plan.wait_ms, Some(WAIT_MS));
-    }
-}
-
 /// A running cluster whose frontends are connected and report renewals of unknown leases.
 fn with_unknown_leases() -> Survey {
     let mut survey = survey("L", LOST, &[]);

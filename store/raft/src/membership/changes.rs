@@ -447,9 +447,6 @@ impl Step<'_> {
                     response.name, node.address, node.name
                 )
             }
-            Ok(response) if response.address.is_empty() => {
-                format!("{node} is running an older release; upgrade it first")
-            }
             Ok(response) if response.address != node.address => format!(
                 "{node} has the address {} in its node file; use that address, or correct the file and \
                  restart the node",

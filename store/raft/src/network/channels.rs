@@ -18,6 +18,7 @@ use crate::config::{Connector, NodeAddress, NodeConfig};
 use crate::election::Election;
 use crate::metrics::NodeMetrics;
 use crate::state::fetches::Fetches;
+use crate::upgrade::Upgrade;
 
 /// The largest message between store nodes, in bytes.
 pub const MAX_MESSAGE_BYTES: usize = 64 << 20;
@@ -51,6 +52,7 @@ pub(crate) struct Shared {
     pub(crate) peers: Peers,
     election: Mutex<Election>,
     pub(crate) fetches: Arc<Fetches>,
+    pub(crate) upgrade: Arc<Upgrade>,
 }
 
 impl NodeChannels {
@@ -76,6 +78,7 @@ impl NodeChannels {
                 peers: Peers::default(),
                 election: Mutex::new(Election::new(raft_id, config.timing)),
                 fetches: Arc::default(),
+                upgrade: Arc::default(),
             }),
         }
     }

@@ -10,6 +10,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use futures::{Stream, StreamExt, TryStreamExt, stream};
+use leasehold_proto::process::VERSION;
 use leasehold_proto::v1;
 use leasehold_proto_grpc::services::raft_client::RaftClient;
 use leasehold_proto_grpc::tls::Progress;
@@ -78,6 +79,7 @@ impl Peer {
             from_name: self.channels.inner.name.clone(),
             from_address: self.channels.inner.address.clone(),
             slowest_write_ms: self.channels.inner.scaler.slowest_ms(),
+            release: VERSION.to_owned(),
         }
     }
 
@@ -112,9 +114,9 @@ impl Peer {
             .scaler
             .record_response(&self.node.name, response.write_ms);
         shared.peers.set_format(self.target, response.format);
-        shared
-            .peers
-            .set_process(&self.node.name, response.process.as_ref());
+        if let Some(process) = &response.process {
+            shared.peers.set_process(&self.node.name, process);
+        }
 
         if let Some(last) = &response.last {
             shared.peers.check_remembered(codec::log_id_from(last))?;
@@ -156,8 +158,11 @@ impl Peer {
             let response = self
                 .with_timeout(clock::real(option.soft_ttl()), client.vote(message))
                 .await?;
-            self.channels
-                .inner
+            let shared = &self.channels.inner;
+            shared
+                .upgrade
+                .check_peer(&self.node.name, &response.release)?;
+            shared
                 .scaler
                 .record_response(&self.node.name, response.write_ms);
 

@@ -62,17 +62,16 @@ impl Peers {
         self.formats.lock().insert(raft_id, format);
     }
 
-    /// The newest payload format that a node supports; 0 if it has not responded yet or its release does not report
-    /// one.
+    /// The newest payload format that a node supports; 0 if it has not responded yet.
     pub(crate) fn format_of(&self, raft_id: u64) -> u32 {
         let formats = self.formats.lock();
         formats.get(&raft_id).copied().unwrap_or(0)
     }
 
-    pub(crate) fn set_process(&self, name: &str, reported: Option<&ProcessInfo>) {
+    pub(crate) fn set_process(&self, name: &str, reported: &ProcessInfo) {
         let mut processes = self.processes.lock();
-        if reported.is_none() || processes.get(name) != reported {
-            processes.insert(name.to_owned(), ProcessInfo::sanitized(reported));
+        if processes.get(name) != Some(reported) {
+            processes.insert(name.to_owned(), reported.sanitized());
         }
     }
 

@@ -31,6 +31,7 @@ use crate::types::{
     ApplyResponse, CommittedLeaderId, EntryPayload, LogId, Membership, SnapshotMeta,
     StoredMembership, Types,
 };
+use crate::upgrade::Upgrade;
 
 /// An entry of this size, such as a network with a thousand links, would hold up the other tasks of its thread.
 const LARGE_ENTRY_BYTES: usize = 256 << 10;
@@ -39,7 +40,7 @@ type OurSnapshot = Snapshot<CommittedLeaderId, Membership, SnapshotData>;
 
 /// The part that the state machine shares with its snapshot builders.
 #[derive(Clone)]
-struct Disk {
+pub(crate) struct Disk {
     writer: StateWriter,
     dir: Arc<DataDir>,
     limits: DiskLimits,
@@ -47,6 +48,15 @@ struct Disk {
 }
 
 impl Disk {
+    pub(crate) fn new(writer: StateWriter, dir: Arc<DataDir>, limits: DiskLimits) -> Self {
+        Self {
+            writer,
+            dir,
+            limits,
+            current: Arc::default(),
+        }
+    }
+
     /// Checkpoints the applied state and makes the result the current snapshot. Blocks.
     fn make_checkpoint(&self) -> Result<Arc<Checkpoint>, DiskError> {
         let path = self.dir.new_snapshot();
@@ -77,6 +87,7 @@ pub(crate) struct ReplicatedStateMachine {
     disk: Disk,
     synced: Synced,
     fetches: Arc<Fetches>,
+    upgrade: Arc<Upgrade>,
 }
 
 impl ReplicatedStateMachine {
@@ -84,18 +95,13 @@ impl ReplicatedStateMachine {
     pub(crate) fn new(
         replica: Arc<dyn AnyReplica>,
         mark: StateMark,
-        writer: StateWriter,
-        dir: Arc<DataDir>,
-        limits: DiskLimits,
+        disk: Disk,
         synced: Synced,
         fetches: Arc<Fetches>,
+        upgrade: Arc<Upgrade>,
     ) -> Self {
-        let disk = Disk {
-            writer,
-            dir,
-            limits,
-            current: Arc::default(),
-        };
+        upgrade.record_loaded(replica.has_old_format());
+
         Self {
             replica,
             mark,
@@ -103,6 +109,7 @@ impl ReplicatedStateMachine {
             disk,
             synced,
             fetches,
+            upgrade,
         }
     }
 
@@ -141,9 +148,11 @@ impl ReplicatedStateMachine {
     ) -> io::Result<AppliedEntry<ApplyResponse>> {
         let is_large = payload.len() >= LARGE_ENTRY_BYTES;
         let replica = Arc::clone(&self.replica);
+        let upgrade = Arc::clone(&self.upgrade);
         let apply = move || {
             // openraft reports an error of this task, but not a panic. The node would stay up and apply nothing.
-            let apply = AssertUnwindSafe(|| replica.apply(id.index, id.leader_id.term, &payload));
+            let apply =
+                AssertUnwindSafe(|| replica.apply(id.index, id.leader_id.term, &payload, &upgrade));
             catch_unwind(apply).map_err(|_| {
                 io::Error::other(format!("applying log entry {} panicked", id.index))
             })?
@@ -254,6 +263,7 @@ impl RaftStateMachine<Types> for ReplicatedStateMachine {
         blocking(move || Self::install(&*replica, &disk, &new, snapshot)).await?;
         self.mark = mark;
         self.is_unloaded = false;
+        self.upgrade.record_loaded(self.replica.has_old_format());
 
         // Log reference: The leader's log no longer had the entries that this node lacked, so it has sent its whole state.
         tracing::info!(

@@ -24,19 +24,20 @@ pub(crate) async fn run(inner: Arc<Inner>) {
     loop {
         tokio::time::sleep(CHECK_INTERVAL).await;
         let status = metrics::current(&inner.raft);
-        let by_size = inner.log.purgeable();
+        let upgraded_at = inner.channels.inner.upgrade.completed_at();
+        let purgeable = inner.log.purgeable().max(upgraded_at);
         let is_full = inner.log.is_full();
         inner.channels.inner.fetches.set_log_full(is_full);
 
         // Entries can be purged only up to the last snapshot.
-        if status.snapshot < by_size && by_size <= status.applied {
+        if status.snapshot < purgeable && purgeable <= status.applied {
             let _ = trigger.snapshot().await;
         }
 
         let by_count = status
             .snapshot
             .and_then(|index| index.checked_sub(inner.config.keep_entries));
-        let wanted = by_size.min(status.snapshot).max(by_count);
+        let wanted = purgeable.min(status.snapshot).max(by_count);
         if let Some(upto) = next_purge(wanted, requested, status.purged) {
             requested = Some(upto);
             let _ = trigger.purge_log(upto).await;

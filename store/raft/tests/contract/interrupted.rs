@@ -122,9 +122,9 @@ async fn kill_leader_during(
     Some(sets)
 }
 
-/// Stops the leader, and sends the others the joint configuration with which releases up to 0.4.0 begin a removal.
+/// Stops the leader, and sends the others a joint configuration that begins a removal, as a stored log may have.
 /// Returns `None` if the leader was deposed too early.
-async fn kill_released_leader_during_removal(
+async fn kill_leader_during_joint_removal(
     cluster: &mut Cluster,
     leader: &str,
     leaving: &str,
@@ -312,7 +312,7 @@ async fn a_node_is_removed_though_the_leader_dies_in_the_joint_configuration() {
                 .cut(two, if leaving_leads { one } else { leaving });
             cluster.propose(1).await;
             cluster.converged(2).await;
-            kill_released_leader_during_removal(cluster, &leader, leaving).await?;
+            kill_leader_during_joint_removal(cluster, &leader, leaving).await?;
 
             if leaving_leads {
                 let id = cluster.nodes[leaving].node.raft_id();

@@ -89,18 +89,6 @@ async fn a_transfer_overrides_only_the_lease_of_the_leader_that_requested_it() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn a_transfer_to_a_released_node_overrides_only_the_lease_of_the_previous_term() {
-    for voter in ["a", "c"] {
-        let cluster = without_timeouts().await;
-        let term = cluster.nodes["a"].metrics().term;
-
-        assert!(!grants_transfer(&cluster, voter, "b", term + 2, None).await);
-        assert!(grants_transfer(&cluster, voter, "b", term + 1, None).await);
-        cluster.stop().await;
-    }
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn commits_resume_after_a_transfer_to_a_stopped_node() {
     let mut cluster = Cluster::start(&["a", "b", "c"]).await;
     cluster.propose(0).await;

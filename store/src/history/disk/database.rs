@@ -16,7 +16,7 @@ use super::subject::Subject;
 use crate::history::spans;
 
 const MARK_KEY: &[u8] = b"mark2";
-/// Release 0.2.0 cannot read blocks. Its mark does not cover them, so a downgraded node fetches their changes again.
+/// The mark of the `legacy` layout. The previous release also reads the position of the outgoing queue from it.
 const LEGACY_MARK_KEY: &[u8] = b"mark";
 const OUTGOING_KEY: &[u8] = b"outgoing";
 
@@ -45,7 +45,7 @@ impl Database {
             });
         }
 
-        // The node was just upgraded, possibly for the second time.
+        // The last write had the legacy layout. A node that was once downgraded has changes in both layouts.
         for span in own.recorded {
             spans::add(&mut mark.recorded, span);
         }
@@ -89,7 +89,7 @@ impl Database {
             mark.next_outgoing += 1;
         }
 
-        // Both releases use the same queue. The index stays 0 unless release 0.2.0 runs again.
+        // An index of 0 says that the other mark covers the legacy layout too.
         let legacy = HistoryMark {
             index: 0,
             next_outgoing: mark.next_outgoing,

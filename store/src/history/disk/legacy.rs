@@ -1,4 +1,4 @@
-//! Reads the history that release 0.2.0 wrote, which has three rows for each change.
+//! Reads the layout of log format 3, which has three rows for each change.
 //!
 //! | Key | Value |
 //! | --- | --- |

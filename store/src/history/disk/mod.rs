@@ -4,7 +4,7 @@
 //! | --- | --- | --- |
 //! | changes | day, 4, id | a `block` of changes |
 //! | changes | day, 5, bucket, sequence number | sorted entries of the `index` |
-//! | changes | day, 0 to 2, ... | the rows of release 0.2.0, which are only read (`legacy`) |
+//! | changes | day, 0 to 2, ... | the rows of log format 3, which are only read (`legacy`) |
 //! | meta | `index`, number, day | index entries that are not sorted yet |
 //! | meta | `mark`, `mark2` | the periods that the history covers |
 //! | meta | `outgoing`, number | changes queued for line output |

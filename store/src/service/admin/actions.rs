@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use leasehold_proto::lease::LeaseState;
 use leasehold_proto::types::{Epoch, FrontendId, Prefix};
 use leasehold_proto::v1;
-use leasehold_store_core::machine::{Command, ConflictKind, FORMAT_SECOND, Outcome};
+use leasehold_store_core::machine::{Command, ConflictKind, Outcome};
 use tonic::Status;
 
 use super::{AdminService, errors, view};
@@ -110,7 +110,6 @@ impl AdminService {
         let frontend = parse_frontend(&request.frontend)?;
         self.prepare_declaration(&frontend).await?;
         let newest = newest_epoch_if_down(&self.replica.lock(), &frontend)?;
-        self.require_format(FORMAT_SECOND)?;
 
         let command = Command::RemoveFrontend {
             frontend: frontend.clone(),
@@ -140,7 +139,6 @@ impl AdminService {
         let address = leasehold_proto::convert::address(&request.address, "address")
             .map_err(|error| Status::invalid_argument(error.to_string()))?;
         self.require_leader(errors::no_quorum).await?;
-        self.require_format(FORMAT_SECOND)?;
 
         let covering = to_free(&self.replica.lock(), address, request.prefix_length)?;
         let not_leased = || {

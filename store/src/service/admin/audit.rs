@@ -9,7 +9,6 @@ use leasehold_store_core::machine::Command;
 use tonic::Status;
 
 use super::{AdminService, errors};
-use crate::log_format;
 
 /// Maximum number of records per response.
 const PAGE_RECORDS: usize = 1000;
@@ -21,10 +20,8 @@ impl AdminService {
     ) -> Result<v1::ListAuditAnswer, Status> {
         if !request.stale {
             self.require_leader(errors::no_quorum_to_read).await?;
-            if log_format::has_audit_records(self.replica.lock().machine.format()) {
-                // An empty command flushes the pending records, which precede it in the log.
-                self.propose(Command::RecordCalls(Vec::new())).await?;
-            }
+            // An empty command flushes the pending records, which precede it in the log.
+            self.propose(Command::RecordCalls(Vec::new())).await?;
         }
 
         let replica = self.replica.lock();

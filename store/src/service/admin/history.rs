@@ -68,7 +68,7 @@ impl Subjects {
     }
 
     pub(super) fn of_search(needle: Needle, matches: &Matches<'_>) -> Self {
-        // The history of release 0.2.0 has no index by MAC address, but a DUID-LL can be derived from one.
+        // The legacy layout of the history has no index by MAC address, but a DUID-LL can be derived from one.
         let duids = [
             Duid::new(needle.bytes()).ok(),
             needle.bytes().try_into().ok().map(Duid::from_ethernet),
@@ -328,7 +328,6 @@ impl AdminService {
 
     pub(super) fn history(&self, stale: bool) -> Result<Arc<History>, Status> {
         self.replica.lock().history.clone().ok_or_else(|| {
-            // The console of release 0.2.0 recognises "keeps no history".
             let message = format!(
                 "{} keeps no history: set `keep` under [history] in each store node's file and restart \
                  the nodes",

@@ -5,7 +5,7 @@ use std::time::Duration;
 use leasehold_model::network::auto::configured_name;
 use leasehold_proto::time::format_millis;
 use leasehold_proto::v1::{self, Warning, WarningCode};
-use leasehold_store_core::machine::{Command, FORMAT_HOOKS, Hook, Outcome};
+use leasehold_store_core::machine::{Command, Hook, Outcome};
 use tonic::Status;
 
 use super::{AdminService, errors};
@@ -136,7 +136,6 @@ impl AdminService {
         by: &str,
     ) -> Result<v1::RemoveHookAnswer, Status> {
         self.prepare_write().await?;
-        self.require_format(FORMAT_HOOKS)?;
 
         if self.replica.lock().node_file.hook(name).is_some() {
             return Err(Status::failed_precondition(format!(

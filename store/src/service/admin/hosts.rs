@@ -1,14 +1,12 @@
 //! Lists, adds and removes host reservations.
 //!
-//! Limits request size and checks that all processes support hosts. The machine validates each host.
+//! Limits the size of requests. The machine validates each host.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use leasehold_model::host::{Host, HostSettings};
+use leasehold_model::host::Host;
 use leasehold_model::network::names::check_hostname;
-use leasehold_proto::frontend_level::FrontendLevel;
-use leasehold_proto::types::FrontendId;
 use leasehold_proto::v1::{self, HostChange, HostRefusal};
 use leasehold_store_core::machine::{Command, HOSTS_PER_COMMAND, Machine, Outcome};
 use tonic::Status;
@@ -16,71 +14,6 @@ use tonic::Status;
 use super::limits::{check_size, prefix};
 use super::scan::link_filter;
 use super::{AdminService, errors, lease_loss, lines, reservations};
-use crate::log_format;
-use crate::replica::Replica;
-
-/// Refuses a change that would lock out connected frontends. `needed` is called only if there are older ones.
-pub(super) fn require_frontend_level(
-    replica: &Replica,
-    needed: impl FnOnce() -> FrontendLevel,
-) -> Result<(), Status> {
-    if replica
-        .manager
-        .frontends_below(FrontendLevel::CURRENT)
-        .next()
-        .is_none()
-    {
-        return Ok(());
-    }
-
-    let older: BTreeSet<&str> = replica
-        .manager
-        .frontends_below(needed())
-        .map(FrontendId::as_str)
-        .collect();
-    if older.is_empty() {
-        return Ok(());
-    }
-    Err(Status::failed_precondition(format!(
-        "older frontends do not support these host reservations or settings: upgrade {} first",
-        errors::name_list(&Vec::from_iter(older))
-    )))
-}
-
-/// Whether nodes of release 0.3.0 would drop one of the host's fields, or refuse it.
-pub(super) fn needs_format_5(host: &Host) -> bool {
-    let HostSettings {
-        description,
-        inventory,
-        ..
-    } = host.settings();
-    host.frontend_level() >= FrontendLevel::FOURTH
-        || !description.is_empty()
-        || !inventory.is_empty()
-}
-
-pub(super) fn require_format_5(replica: &Replica) -> Result<(), Status> {
-    if log_format::has_lines(replica.machine.format()) {
-        return Ok(());
-    }
-    Err(Status::failed_precondition(
-        "`identify_by`, `description`, lookups, computed options, `vendor_class` without `force`, `--sync` and \
-         reserved prefixes without a link need release 0.4.0 on all store nodes: upgrade them first",
-    ))
-}
-
-/// Refuses expressions that older store nodes cannot parse. `needed` is called only if there may be such nodes.
-pub(super) fn require_known_functions(
-    replica: &Replica,
-    needed: impl FnOnce() -> FrontendLevel,
-) -> Result<(), Status> {
-    if log_format::has_urlencode(replica.machine.format()) || needed() < FrontendLevel::FIFTH {
-        return Ok(());
-    }
-    Err(Status::failed_precondition(
-        "`urlencode()` needs a release after 0.4.0 on all store nodes: upgrade them first",
-    ))
-}
 
 /// Returns one page of hosts.
 pub(super) fn page(
@@ -370,16 +303,6 @@ impl AdminService {
         by: &str,
     ) -> Result<v1::ChangeHostsAnswer, Status> {
         let names = Vec::from_iter(put.iter().map(|host| &host.name).chain(&remove).cloned());
-        self.require_leader(errors::no_quorum).await?;
-        if !log_format::has_atomic_host_changes(self.replica.lock().machine.format()) {
-            let why = "older store nodes cannot change several hosts at once: upgrade them first";
-            let refusal = v1::HostResult::refused(HostRefusal::Unspecified, why.to_owned());
-            return Ok(v1::ChangeHostsAnswer {
-                results: vec![refusal; names.len()],
-                waiting: Vec::new(),
-            });
-        }
-
         let command = Command::ReplaceHosts(v1::ReplaceHosts { put, remove });
         self.change_hosts(&names, command, by).await
     }
@@ -436,43 +359,6 @@ impl AdminService {
         self.require_leader(errors::no_quorum).await?;
         let before: Vec<Option<Arc<Host>>> = {
             let replica = self.replica.lock();
-            let older = self.older_members(&replica.machine);
-            if !log_format::has_network_fields(replica.machine.format()) && !older.is_empty() {
-                return Err(Status::failed_precondition(format!(
-                    "host reservations cannot be changed until all store nodes run this release and are \
-                     reachable: upgrade {} first",
-                    older.join(", ")
-                )));
-            }
-
-            let hosts = match &command {
-                Command::PutHosts { hosts, .. } => hosts.as_slice(),
-                Command::ReplaceHosts(change) => change.put.as_slice(),
-                Command::SwapHost(swap) => swap.host.as_slice(),
-                _ => &[],
-            };
-            let valid = || {
-                replica
-                    .machine
-                    .network()
-                    .into_iter()
-                    .flat_map(|network| network.check_hosts(hosts))
-                    .flatten()
-            };
-            if !log_format::has_lines(replica.machine.format())
-                && valid().any(|host| needs_format_5(&host))
-            {
-                require_format_5(&replica)?;
-            }
-
-            let level = || {
-                valid()
-                    .map(|host| host.frontend_level())
-                    .fold(FrontendLevel::SECOND, Ord::max)
-            };
-            require_known_functions(&replica, level)?;
-            require_frontend_level(&replica, level)?;
-
             names
                 .iter()
                 .map(|name| replica.machine.host_named(name).cloned())

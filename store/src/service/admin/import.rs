@@ -1,7 +1,7 @@
 //! Imports leases from another server. The machine validates each one.
 
 use leasehold_proto::v1::{self, ImportChange};
-use leasehold_store_core::machine::{Command, FORMAT_SECOND, HOSTS_PER_COMMAND, Outcome};
+use leasehold_store_core::machine::{Command, HOSTS_PER_COMMAND, Outcome};
 use tonic::Status;
 
 use super::limits::check_size;
@@ -15,7 +15,6 @@ impl AdminService {
     ) -> Result<v1::ImportLeasesAnswer, Status> {
         check_size(request.leases.len(), &request)?;
         self.require_leader(errors::no_quorum).await?;
-        self.require_format(FORMAT_SECOND)?;
 
         let import = v1::ImportLeases {
             leases: request.leases,

@@ -47,14 +47,13 @@ use std::time::Duration;
 
 use leasehold_proto_grpc::identity::{Role, require_role};
 use leasehold_proto_grpc::unavailable::Unavailable;
-use leasehold_store_core::machine::{Command, Machine, Outcome};
+use leasehold_store_core::machine::{Command, FORMAT_VERSION, Machine, Outcome};
 use leasehold_store_raft::{NodeMetrics, NodeRole, RaftNode, ReadError};
 use tokio::sync::{Semaphore, mpsc, oneshot};
 use tonic::{Request, Status};
 
 use super::audit::AuditedCall;
 use super::redirect::not_leader;
-use crate::log_format;
 use crate::proposal::AdminCommand;
 use crate::replica::{RecordsGuard, Replica, SharedReplica};
 
@@ -162,21 +161,10 @@ impl AdminService {
 
     /// Leader only: the store nodes that keep the log from switching to the current format.
     fn older_members(&self, machine: &Machine) -> Vec<String> {
-        if log_format::is_current(machine.format()) {
+        if machine.format() == FORMAT_VERSION {
             Vec::new()
         } else {
             self.node.older_members()
-        }
-    }
-
-    /// Fails unless the next entry will have at least this format.
-    pub(crate) fn require_format(&self, format: u32) -> Result<(), Status> {
-        let machine = &self.replica.lock().machine;
-        let older = self.older_members(machine);
-        if machine.format() >= format || older.is_empty() {
-            Ok(())
-        } else {
-            Err(Status::failed_precondition(errors::older_members(&older)))
         }
     }
 }

@@ -5,7 +5,7 @@ use std::ops::Bound;
 
 use leasehold_proto::convert;
 use leasehold_proto::v1::{self, UpdateState};
-use leasehold_store_core::machine::{Command, FORMAT_SECOND, NAMES_PER_BATCH, Outcome};
+use leasehold_store_core::machine::{Command, NAMES_PER_BATCH, Outcome};
 use tonic::Status;
 
 use super::{AdminService, errors};
@@ -85,7 +85,6 @@ impl AdminService {
         }
 
         self.require_leader(errors::no_quorum).await?;
-        self.require_format(FORMAT_SECOND)?;
 
         let what = if request.forget {
             "removals given up"

@@ -7,7 +7,6 @@ use std::sync::Arc;
 use leasehold_model::host::Host;
 use leasehold_model::lookup::describe_host;
 use leasehold_model::network::{Network, add_frontend, complete};
-use leasehold_proto::frontend_level::FrontendLevel;
 use leasehold_proto::v1;
 use leasehold_proto_grpc::identity::{Caller, Identity};
 use leasehold_store_core::machine::{
@@ -17,12 +16,8 @@ use leasehold_store_core::machine::{
 use prost::Message;
 use tonic::Status;
 
-use super::hosts::{
-    needs_format_5, require_format_5, require_frontend_level, require_known_functions,
-};
 use super::{AdminService, errors, lease_loss, lines, lookups, warnings};
 use crate::clock;
-use crate::log_format::FORMAT_NETWORK_FIELDS;
 
 /// Maximum length of an operator's note, in bytes.
 const NOTE_LEN_MAX: usize = 1000;
@@ -355,7 +350,6 @@ impl AdminService {
         &self,
         request: &v1::ApplyNetworkRequest,
     ) -> Result<(v1::Network, v1::ApplyNetworkAnswer), Status> {
-        self.require_format(FORMAT_NETWORK_FIELDS)?;
         let active = {
             let machine = &self.replica.lock().machine;
             // The version number may already belong to a configuration that the store has lost.
@@ -393,12 +387,6 @@ impl AdminService {
         let replica = self.replica.lock();
         let machine = &replica.machine;
         let current = machine.network().map_or(0, |n| n.version);
-        let level = checked.frontend_level();
-        require_known_functions(&replica, || level)?;
-        require_frontend_level(&replica, || level)?;
-        if level >= FrontendLevel::FOURTH || checked.hosts.iter().any(|host| needs_format_5(host)) {
-            require_format_5(&replica)?;
-        }
 
         let reasons = [
             lines::check_network(machine, &checked),

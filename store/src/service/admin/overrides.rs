@@ -2,7 +2,7 @@
 
 use leasehold_proto::types::Prefix;
 use leasehold_proto::v1;
-use leasehold_store_core::machine::{Command, FORMAT_POOL_WAITS, FORMAT_RECOVERY, Outcome, Vouch};
+use leasehold_store_core::machine::{Command, Outcome, Vouch};
 use tonic::Status;
 
 use super::audit::summarize;
@@ -34,7 +34,6 @@ impl AdminService {
         by: &str,
     ) -> Result<v1::SkipRecoveryAnswer, Status> {
         self.prepare_write().await?;
-        self.require_format(FORMAT_RECOVERY)?;
 
         match self.propose(Command::SkipRecovery).await? {
             Outcome::RecoverySkipped => {
@@ -65,7 +64,6 @@ impl AdminService {
         }
 
         self.prepare_write().await?;
-        self.require_format(FORMAT_POOL_WAITS)?;
 
         // Each command handles part of the work, and its outcome says where the next one continues.
         let mut next = vouches.then_some(Vouch {

@@ -4,9 +4,7 @@ use std::net::Ipv6Addr;
 
 use leasehold_proto::time::format_millis;
 use leasehold_proto::{convert, v1};
-use leasehold_store_core::machine::{
-    Command, FORMAT_SECOND, Outcome, QuarantineAction, QuarantineRequest,
-};
+use leasehold_store_core::machine::{Command, Outcome, QuarantineAction, QuarantineRequest};
 use tonic::Status;
 
 use super::scan::lease_covering;
@@ -23,7 +21,6 @@ impl AdminService {
         let bits = convert::address(address, "address")
             .map_err(|e| Status::invalid_argument(e.to_string()))?;
         self.require_leader(errors::no_quorum).await?;
-        self.require_format(FORMAT_SECOND)?;
 
         let request = {
             let machine = &self.replica.lock().machine;

@@ -19,7 +19,7 @@ use leasehold_proto_grpc::identity::{Identity, PeerInfo, Role, require_role};
 use leasehold_proto_grpc::services::credentials_server::Credentials;
 use leasehold_proto_grpc::signer::{SIGNER_FILE, Signer};
 use leasehold_proto_grpc::tls::{MutualTls, Security, pem_text};
-use leasehold_store_core::machine::{Command, CredentialRefusal, FORMAT_CREDENTIALS, Outcome};
+use leasehold_store_core::machine::{Command, CredentialRefusal, Outcome};
 use tonic::{Request, Response, Status};
 
 use super::admin::AdminService;
@@ -232,7 +232,6 @@ impl CredentialsService {
     }
 
     async fn commit(&self, change: Change) -> Result<(), Status> {
-        self.admin.require_format(FORMAT_CREDENTIALS)?;
         let command = v1::ChangeCredentials {
             unix_secs: unix_secs(),
             change: Some(change),

@@ -18,7 +18,6 @@ use tonic::{Request, Response, Status};
 
 use super::admin::{AdminService, view};
 use super::audit::{AuditedCall, authorize};
-use crate::log_format;
 use crate::replica::Replica;
 
 /// Maximum length of a DNS name plus port.
@@ -146,7 +145,6 @@ impl MembersService {
         let node = &self.admin.node;
         let dry_run = call.is_none();
         self.admin.prepare_write().await?;
-        self.require_upgraded(change)?;
         if !dry_run {
             // A membership change is not a command, so its audit record must be committed first.
             self.flush_records().await?;
@@ -237,34 +235,12 @@ impl MembersService {
         Ok(())
     }
 
-    /// Waits until pending events and audit records are committed. Skipped during an upgrade, since the command would
-    /// stop older nodes.
+    /// Waits until pending events and audit records are committed.
     async fn flush_records(&self) -> Result<(), Status> {
-        if log_format::has_events(self.admin.replica.lock().machine.format()) {
-            self.admin
-                .propose(Command::RecordEvents(Vec::new()))
-                .await?;
-        }
+        self.admin
+            .propose(Command::RecordEvents(Vec::new()))
+            .await?;
         Ok(())
-    }
-
-    /// An older node knows only the members in its node file, and would readmit a removed one.
-    fn require_upgraded(&self, change: &Change) -> Result<(), Status> {
-        if matches!(change, Change::Lead(_))
-            || log_format::has_membership_changes(self.admin.replica.lock().machine.format())
-        {
-            return Ok(());
-        }
-
-        let mut older = self.admin.node.older_members();
-        older.retain(|name| !matches!(change, Change::Remove(leaving) if leaving == name));
-        if older.is_empty() {
-            return Ok(());
-        }
-        Err(Status::failed_precondition(format!(
-            "membership cannot be changed until all store nodes run this release: upgrade or start {}",
-            older.join(", ")
-        )))
     }
 }
 

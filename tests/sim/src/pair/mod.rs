@@ -21,9 +21,7 @@ use leasehold_proto::lease::{Lease, LeaseState};
 use leasehold_proto::time::LocalTime;
 use leasehold_proto::types::{ClusterId, FrontendId, LogIndex, Prefix};
 use leasehold_proto::v1;
-use leasehold_store_core::machine::{
-    Applied, Bootstrap, Command, CommandBatch, FORMAT_VERSION, Machine, Outcome,
-};
+use leasehold_store_core::machine::{Applied, Bootstrap, Command, CommandBatch, Machine, Outcome};
 use leasehold_store_core::manager::{
     ConnectionId, LeaderClock, ManagerOutput, ManagerSettings, SessionManager, Token,
 };
@@ -105,20 +103,12 @@ pub struct Pair {
     pub queries: Vec<v1::HostQuery>,
     /// Log entries between checks of the machine's invariants, whose cost grows with the number of leases.
     pub entries_per_check: u64,
-    /// The log format of new entries.
-    pub format: u32,
 }
 
 impl Pair {
     /// Creates a bootstrapped, configured store with no frontends.
     #[must_use]
     pub fn new(network: v1::Network) -> Self {
-        Self::in_format(network, FORMAT_VERSION)
-    }
-
-    /// Like [`Pair::new`], for a store whose upgrade is not finished.
-    #[must_use]
-    pub fn in_format(network: v1::Network, format: u32) -> Self {
         let now = LocalTime::from_millis(1_000_000);
         let mut pair = Self {
             machine: Machine::default(),
@@ -136,7 +126,6 @@ impl Pair {
             replies: Vec::new(),
             queries: Vec::new(),
             entries_per_check: 1,
-            format,
         };
         let bootstrap = Bootstrap {
             id: ClusterId(1),
@@ -554,7 +543,6 @@ impl Pair {
         );
         let batch = CommandBatch {
             entropy,
-            format: self.format,
             ..CommandBatch::new(self.clock.stamp(self.now), commands)
         };
         let batch = CommandBatch::decode(&batch.encode()).expect("an entry can be read");

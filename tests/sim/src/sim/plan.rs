@@ -154,7 +154,7 @@ pub struct Plan {
     /// Whether clients start with another server's leases.
     pub(super) migrates: bool,
     pub(super) access: AccessPlan,
-    /// Until this time, the leader writes the format of release 0.4.0.
+    /// Until this time, the leader writes the format before the current one.
     pub(super) upgrade_at: Nanos,
     pub(super) services: Services,
     pub(super) disasters: DisasterPlan,

@@ -254,9 +254,9 @@ fn faults_of_a_running_cluster_are_found_and_a_healthy_one_has_none() {
 }
 
 #[test]
-#[ignore = "suite: upgrades"]
-fn first_release_frontend_is_flagged_and_its_clock_is_not_reported_ok() {
-    let old = released::program(released::Release::First);
+#[ignore = "suite: system"]
+fn a_frontend_of_the_previous_release_is_flagged() {
+    let old = released::program("latest");
     let (mut cluster, _dir) = lay_out(1, &["fe-a", "fe-b"]);
     cluster.set_program("fe-b", &old).unwrap();
     cluster.start_all().unwrap();
@@ -264,8 +264,7 @@ fn first_release_frontend_is_flagged_and_its_clock_is_not_reported_ok() {
     let outside = || doctor(&[], Some(&cluster.layout().profile_file()));
     expect_finding(
         "a frontend was not upgraded",
-        ("versions", "fe-b (0.1.0)"),
+        ("versions", "fe-b (0.5.0)"),
         outside,
     );
-    assert!(!checks(&outside().1, "ok").contains(&"clocks".to_owned()));
 }

@@ -1,7 +1,5 @@
 //! Switching off inherited options, and the warning about merged vendor options.
 
-use leasehold_proto::frontend_level::FrontendLevel;
-
 use super::*;
 
 /// A network with these options on its link.
@@ -112,58 +110,4 @@ fn warns_where_merging_changes_vendor_options() {
         read(&with("")).network.host_warnings(stored.iter()).len(),
         1
     );
-}
-
-#[test]
-fn merging_unset_and_signed_types_need_upgraded_frontends() {
-    for (text, level) in [
-        ("server.merge_vendor_options = false", FrontendLevel::FIRST),
-        ("server.merge_vendor_options = true", FrontendLevel::THIRD),
-        (
-            "option = [{ name = 'a', code = 250, type = 'u8, i8*' }]",
-            FrontendLevel::THIRD,
-        ),
-        (
-            "class = [{ name = 'c', options.unset = ['23'] }]",
-            FrontendLevel::THIRD,
-        ),
-        (
-            "host = [{ name = 'h', interface_id = 'a', options.unset = ['23'] }]",
-            FrontendLevel::THIRD,
-        ),
-    ] {
-        assert_eq!(
-            read(&format!("{text}\n{MINIMAL}")).network.frontend_level(),
-            level,
-            "{text}"
-        );
-    }
-}
-
-#[test]
-fn urlencode_needs_new_frontends_wherever_it_is_used() {
-    let option = "options.boot_file_url = { expression = \"VALUE\" }";
-    let link = "[[link]]\nname = 'other'\nprefixes = ['2001:db8:77::/64']";
-    for table in [
-        "[options]\nboot_file_url = { expression = \"VALUE\" }",
-        "[names]\ndomain = 'example.org'\nrule = \"VALUE\"",
-        "[[class]]\nname = 'c'\ntest = \"VALUE == 'a'\"",
-        &format!("[[host]]\nname = 'h'\nduid = '00:03:00:01:52:54:00:00:00:01'\n{option}"),
-        &format!("{link}\n{option}"),
-        &format!("{link}\nidentify_by = \"VALUE\""),
-    ] {
-        let level = |value| {
-            let text = format!("{MINIMAL}\n{}", table.replace("VALUE", value));
-            read(&text).network.frontend_level()
-        };
-        assert_eq!(
-            level("'' + urlencode(duid)"),
-            FrontendLevel::FIFTH,
-            "{table}"
-        );
-        assert!(
-            level("'urlencode' + duid") < FrontendLevel::FIFTH,
-            "{table}"
-        );
-    }
 }

@@ -71,13 +71,6 @@ impl ValueExpression {
     }
 }
 
-/// Whether release 0.4.0 would fail to parse this valid expression.
-pub(crate) fn needs_fifth_release(text: &str) -> bool {
-    // Strings have no escapes, so every other piece is outside them.
-    let mut code = text.split('\'').step_by(2);
-    code.any(|piece| piece.contains("urlencode"))
-}
-
 /// The contents of a valid expression's strings.
 pub(crate) fn string_literals(text: &str) -> impl Iterator<Item = &str> {
     text.split('\'').skip(1).step_by(2)

@@ -10,7 +10,6 @@ use super::record::{Host, HostSettings};
 use super::reservation::{Access, FixedBounds, HostEvent, Reservation};
 use crate::options::stored_options;
 use leasehold_proto::convert::ConvertError;
-use leasehold_proto::frontend_level::FrontendLevel;
 use leasehold_proto::lease::Lease;
 use leasehold_proto::lease::direct::decode_with_prost;
 use leasehold_proto::lease::direct::fields::{Reader, Writer};
@@ -42,11 +41,17 @@ impl Host {
             description,
             inventory,
             resolved,
-            ..
+            identify_by,
+            answer,
+            suffixes,
         } = self.settings();
 
         // Only prost writes the fields that the code below leaves out.
-        if self.frontend_level() > FrontendLevel::SECOND
+        if self.key.iaid().is_some()
+            || self.key.has_several_link_layers()
+            || !suffixes.is_empty()
+            || !identify_by.is_empty()
+            || answer.is_some()
             || *resolved > 0
             || !description.is_empty()
             || !inventory.is_empty()

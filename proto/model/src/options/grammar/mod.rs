@@ -121,18 +121,6 @@ impl Count {
 }
 
 impl Type {
-    pub(crate) fn has_signed_integer(&self) -> bool {
-        match self {
-            Self::Integer { signed, .. } => *signed,
-            Self::List { item: inner, .. } | Self::Sized { inner, .. } => {
-                inner.has_signed_integer()
-            }
-            Self::Record { fields, .. } => fields.iter().any(|field| field.ty.has_signed_integer()),
-            Self::SubOptions { known, .. } => known.iter().any(|sub| sub.ty.has_signed_integer()),
-            _ => false,
-        }
-    }
-
     /// Whether the data has no delimited end, and so consumes all remaining input.
     fn is_open_ended(&self) -> bool {
         match self {

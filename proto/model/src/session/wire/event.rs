@@ -101,7 +101,7 @@ impl TryFrom<&v1::StoreEvent> for StoreEvent {
 impl From<&BatchOutcome> for v1::BatchOutcome {
     fn from(b: &BatchOutcome) -> Self {
         Self {
-            decides_lines: b.decides_lines,
+            decides_lines: true,
             unseen: Some(Box::new(b.unseen.into())),
             sequence: b.sequence.0,
             stamp_ms: b.stamp.as_millis(),
@@ -122,6 +122,11 @@ impl TryFrom<&v1::BatchOutcome> for BatchOutcome {
     type Error = ConvertError;
 
     fn try_from(b: &v1::BatchOutcome) -> Result<Self, ConvertError> {
+        // Nothing in a Welcome shows the store's release. A session cannot serve before its first outcome.
+        if !b.decides_lines {
+            return Err(ConvertError::OldStore);
+        }
+
         let refused = b.refused.iter().map(|o| {
             Ok::<_, ConvertError>(UpdateOutcome {
                 prefix: prefix(required(o.prefix.as_ref(), "refused.prefix")?)?,
@@ -130,7 +135,6 @@ impl TryFrom<&v1::BatchOutcome> for BatchOutcome {
         });
 
         Ok(Self {
-            decides_lines: b.decides_lines,
             unseen: b
                 .unseen
                 .as_deref()

@@ -3,11 +3,10 @@
 use super::inquiry::inquiry_as_lookup;
 use crate::host::HostKey;
 use crate::session::{
-    HOST_KEYS_MAX, Handover, Heartbeat, Hello, HostProof, LinkReport, PROTOCOL_VERSION,
-    Predecessor, PreviousSession, RangeRequest, SessionBatch, ToStore,
+    FRONTEND_LEVEL, HOST_KEYS_MAX, Handover, Heartbeat, Hello, HostProof, LinkReport,
+    PROTOCOL_VERSION, Predecessor, PreviousSession, RangeRequest, SessionBatch, ToStore,
 };
 use leasehold_proto::convert::{ConvertError, address, required};
-use leasehold_proto::frontend_level::FrontendLevel;
 use leasehold_proto::lease::LeaseUpdate;
 use leasehold_proto::lease::direct::{decode_each, encode_each};
 use leasehold_proto::registration::RegistrationUpdate;
@@ -97,8 +96,8 @@ impl From<&Hello> for v1::Hello {
             resume_epoch: h.resume_epoch.0,
             resume_index: h.resume_index.0,
             loaded: h.loaded,
-            knows_hosts: h.level >= FrontendLevel::SECOND,
-            level: h.level.0,
+            knows_hosts: true,
+            level: FRONTEND_LEVEL,
             host: h.host.as_ref().map(Into::into),
             previous: h.previous.as_deref().map(Into::into),
             saved: h
@@ -131,12 +130,16 @@ impl TryFrom<&v1::Hello> for Hello {
             ));
         }
 
+        // R11: without it, the store could not tell that it has lost what it acknowledged to this session.
+        if h.resume_epoch != 0 && h.previous.is_none() {
+            return Err(ConvertError::Missing("previous"));
+        }
+
         Ok(Self {
             frontend: FrontendId::new(&h.frontend)?,
             resume_epoch: Epoch(h.resume_epoch),
             resume_index: LogIndex(h.resume_index),
             loaded: h.loaded,
-            level: FrontendLevel(h.level.max(h.knows_hosts.into())),
             host: h.host.as_ref().map(HostProof::try_from).transpose()?,
             previous: h
                 .previous

@@ -6,7 +6,7 @@ use super::Machine;
 use crate::machine::command::{Command, CommandBatch, JournalOffer};
 use crate::machine::format::{
     FORMAT_BOUNDED_WAITS, FORMAT_JOURNAL, FORMAT_LEASES_FOLLOW, FORMAT_POOL_WAITS, FORMAT_RECOVERY,
-    FORMAT_REQUEST_EVENTS, FORMAT_SUBSCRIBERS,
+    FORMAT_REQUEST_EVENTS,
 };
 use crate::machine::outcome::{Applied, Audience, Change, Outcome};
 use crate::machine::prepared::ParsedNetworks;
@@ -368,7 +368,6 @@ impl Machine {
 
         let outcome = BatchOutcome {
             sequence: batch.sequence,
-            decides_lines: decides_lines(&self.cluster),
             unseen: old_promises::unseen(&self.cluster, &self.pools),
             stamp: self.cluster.time,
             extended,
@@ -482,8 +481,4 @@ fn supports_journals(cluster: &Cluster) -> bool {
 /// Whether a superseded session is evicted after it stops sending batches (R6).
 fn evicts_sessions(cluster: &Cluster) -> bool {
     cluster.format >= FORMAT_BOUNDED_WAITS
-}
-
-fn decides_lines(cluster: &Cluster) -> bool {
-    cluster.format >= FORMAT_SUBSCRIBERS
 }

@@ -18,7 +18,6 @@ use leasehold_model::lookup::AnswerKeys;
 use leasehold_model::network::Network;
 use leasehold_model::pool::Pool;
 use leasehold_model::session::{Inquiry, RangeRecord};
-use leasehold_proto::frontend_level::FrontendLevel;
 use leasehold_proto::lease::{Lease, LeaseState};
 use leasehold_proto::reconfigure::ReconfigureSecret;
 use leasehold_proto::registration::Registration;
@@ -414,29 +413,10 @@ impl Machine {
         !self.hosts.is_empty() || !self.reservations.is_empty()
     }
 
-    /// The oldest frontends that read the network and the hosts correctly. Scans all hosts.
-    #[must_use]
-    pub(crate) fn frontend_level(&self) -> FrontendLevel {
-        let least = if self.has_hosts() {
-            FrontendLevel::SECOND
-        } else {
-            FrontendLevel::FIRST
-        };
-        let hosts = self.hosts.values().map(|host| host.frontend_level());
-        hosts
-            .chain(self.network().map(|network| network.frontend_level()))
-            .fold(least, Ord::max)
-    }
-
     /// The wall-clock time of the last applied entry, in Unix milliseconds; 0 if unknown.
     #[must_use]
     pub fn unix_ms(&self) -> u64 {
         self.cluster.unix_ms
-    }
-
-    /// The newest network version from which a frontend of release 0.2.0 can hand over.
-    pub(crate) fn restored_network_version(&self) -> u64 {
-        self.cluster.old_frontends.network_version
     }
 
     /// The numbers of active leases and of reservations that are unconfirmed after a restore (R11).

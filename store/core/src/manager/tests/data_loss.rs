@@ -7,7 +7,6 @@ use leasehold_model::host::Access;
 use leasehold_model::session::{
     FromStore, Hello, PreviousSession, RangeRequest, RefusalReason, StoreEvent, ToStore,
 };
-use leasehold_proto::frontend_level::FrontendLevel;
 use leasehold_proto::lease::LeaseState;
 use leasehold_proto::types::{ClusterId, Epoch, LogIndex, UpdateSeq};
 use leasehold_proto::v1;
@@ -44,9 +43,8 @@ fn resume(
         resume_epoch: session.epoch,
         resume_index: session.index,
         loaded: true,
-        level: FrontendLevel::CURRENT,
         host: None,
-        previous: (!session.cluster.is_none()).then(|| Box::new(session.clone())),
+        previous: Some(Box::new(session.clone())),
         predecessor: Default::default(),
     };
     w.send(id(n), ToStore::Hello(hello));
@@ -366,7 +364,6 @@ fn a_frontend_of_the_replaced_cluster_waits_only_at_a_later_leader() {
             resume_epoch: Epoch::default(),
             resume_index: LogIndex(0),
             loaded: false,
-            level: FrontendLevel::CURRENT,
             host: None,
             previous: Some(Box::new(own(Epoch::new(1, 1)))),
             predecessor: Default::default(),

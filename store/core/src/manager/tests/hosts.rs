@@ -1,13 +1,9 @@
-//! R10: loading hosts and reservations, and refusing frontends without host support.
+//! R10: loading hosts and reservations.
 
-use super::world::{World, id, name};
-use crate::machine::{Bootstrap, Command, Machine, OldRows};
+use super::world::{World, id};
+use crate::machine::Command;
 use leasehold_model::host::{HostEvent, HostKey};
-use leasehold_model::session::{
-    FromStore, Handover, Hello, LoadChunk, RefusalReason, StoreEvent, ToStore,
-};
-use leasehold_proto::frontend_level::FrontendLevel;
-use leasehold_proto::types::{ClusterId, Epoch, LogIndex};
+use leasehold_model::session::{FromStore, LoadChunk, StoreEvent, ToStore};
 use leasehold_proto::v1;
 use std::collections::BTreeMap;
 
@@ -26,37 +22,6 @@ fn put(w: &mut World, numbers: impl IntoIterator<Item = u8>) {
 
 fn remove(w: &mut World, n: u8) {
     w.apply(vec![Command::RemoveHosts(vec![format!("h{n}")])]);
-}
-
-fn legacy_hello(w: &mut World, connection: u64, resume: Option<(Epoch, LogIndex)>) {
-    hello_at(FrontendLevel::FIRST, w, connection, resume);
-}
-
-fn hello_at(
-    level: FrontendLevel,
-    w: &mut World,
-    connection: u64,
-    resume: Option<(Epoch, LogIndex)>,
-) {
-    let (resume_epoch, resume_index) = resume.unwrap_or_default();
-    let frontend = name("fe-a");
-    let loaded = resume.is_some();
-    let hello = Hello {
-        frontend,
-        resume_epoch,
-        resume_index,
-        loaded,
-        host: None,
-        level,
-        previous: None,
-        predecessor: Default::default(),
-    };
-    w.send(id(connection), ToStore::Hello(hello));
-}
-
-fn is_refused(w: &mut World, connection: u64) -> bool {
-    matches!(&w.take(id(connection))[..], [FromStore::Refused(r)] if r.reason == RefusalReason::Forbidden)
-        && w.is_closed(id(connection))
 }
 
 // Covers R10.
@@ -173,74 +138,4 @@ fn edits_between_load_chunks_are_not_missed() {
             .map(AsRef::as_ref)
             .eq(w.machine.reservations_above(None))
     );
-}
-
-// Covers R10.
-#[test]
-fn older_frontend_is_refused_while_hosts_exist_then_reloads() {
-    let mut w = World::new();
-    legacy_hello(&mut w, 1, None);
-    w.commit();
-    w.tick_until_idle();
-    let position = Some((w.welcome(id(1)).epoch, w.machine.applied()));
-    w.take(id(1));
-    assert_eq!(
-        w.hub
-            .frontends_below(FrontendLevel::SECOND)
-            .collect::<Vec<_>>(),
-        [&name("fe-a")]
-    );
-    put(&mut w, [1]);
-    legacy_hello(&mut w, 2, position);
-    legacy_hello(&mut w, 3, None);
-    assert_eq!(
-        [1, 2, 3].map(|connection| is_refused(&mut w, connection)),
-        [true; 3]
-    );
-    remove(&mut w, 1);
-    legacy_hello(&mut w, 4, position);
-    let welcome = w.welcome(id(4));
-    assert!(!welcome.resumed && !welcome.hosts_follow);
-}
-
-// Covers R10.
-#[test]
-fn older_frontend_is_refused_if_first_host_races_with_open() {
-    let mut w = World::new();
-    legacy_hello(&mut w, 1, None);
-    put(&mut w, [1]);
-    assert!(is_refused(&mut w, 1));
-}
-
-// Covers R11.
-#[test]
-fn an_older_frontend_serves_unconfirmed_records_only_if_it_hands_over() {
-    for (version, expected) in [(None, true), (Some(1), false), (Some(2), true)] {
-        let mut w = World::new();
-        put(&mut w, [1]);
-        let rows = OldRows(w.machine.rows().collect());
-        w.machine = Machine::default();
-        let bootstrap = Bootstrap {
-            id: ClusterId(2),
-            cluster: "berlin".into(),
-            incarnation: 2,
-            server_duid_seed: [7; 16],
-            restored: Some(Default::default()),
-        };
-        w.apply(vec![
-            Command::RestoreRows { first: true, rows },
-            Command::Bootstrap(bootstrap),
-        ]);
-        hello_at(FrontendLevel::SECOND, &mut w, 1, None);
-        w.commit();
-        w.tick_until_idle();
-        let epoch = w.welcome(id(1)).epoch;
-        w.take(id(1));
-        let part = version.map(|network_version| Handover {
-            network_version,
-            ..Handover::default()
-        });
-        w.batch(id(1), epoch, 1, |batch| batch.handover = part.map(Box::new));
-        assert_eq!(is_refused(&mut w, 1), expected);
-    }
 }

@@ -2,7 +2,6 @@
 
 use super::world::{World, acked_batches, entries, events, id, name, network, with_standalone};
 use leasehold_model::session::{FromStore, Hello, RefusalReason, StoreEvent, ToStore};
-use leasehold_proto::frontend_level::FrontendLevel;
 use leasehold_proto::types::{Epoch, LogIndex};
 use std::time::Duration;
 
@@ -242,7 +241,18 @@ fn unknown_and_foreign_sessions_are_refused() {
     let position = w.machine.applied();
     w.hello(id(2), "fe-a", Some((Epoch(99), position)));
     assert_eq!(refusal(&w.take(id(2))), Some(RefusalReason::UnknownSession));
-    w.hello(id(3), "fe-b", Some((a, LogIndex(0))));
+
+    // A summary of that session would instead be taken as evidence of a rollback (R11).
+    let hello = Hello {
+        frontend: name("fe-b"),
+        resume_epoch: a,
+        resume_index: LogIndex(0),
+        loaded: true,
+        host: None,
+        previous: None,
+        predecessor: Default::default(),
+    };
+    w.send(id(3), ToStore::Hello(hello));
     assert_eq!(refusal(&w.take(id(3))), Some(RefusalReason::Forbidden));
     assert!(!w.is_closed(id(1)));
 }
@@ -306,7 +316,6 @@ fn a_session_that_never_loaded_cannot_resume_its_stream() {
         resume_index: LogIndex(3),
         loaded: false,
         host: None,
-        level: FrontendLevel::CURRENT,
         previous: None,
         predecessor: Default::default(),
     };

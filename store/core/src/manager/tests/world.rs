@@ -5,10 +5,9 @@ use crate::manager::{
     ConnectionId, LeaderClock, ManagerOutput, ManagerSettings, SessionManager, Token,
 };
 use leasehold_model::session::{
-    FromStore, Heartbeat, Hello, RangeRequest, SessionBatch, StoreEvent, StreamEntry, ToStore,
-    Welcome,
+    FromStore, Heartbeat, Hello, PreviousSession, RangeRequest, SessionBatch, StoreEvent,
+    StreamEntry, ToStore, Welcome,
 };
-use leasehold_proto::frontend_level::FrontendLevel;
 use leasehold_proto::lease::{LeaseUpdate, UpdateKind};
 use leasehold_proto::time::{ClusterTime, Lifetime, LocalTime};
 use leasehold_proto::types::{
@@ -222,6 +221,13 @@ impl World {
         resume: Option<(Epoch, LogIndex)>,
     ) {
         let (resume_epoch, resume_index) = resume.unwrap_or_default();
+        let previous = resume.map(|(epoch, index)| PreviousSession {
+            cluster: self.machine.cluster_id(),
+            epoch,
+            index,
+            network_version: 1,
+            ..PreviousSession::default()
+        });
         let frontend = name(frontend);
         self.send(
             id,
@@ -231,8 +237,7 @@ impl World {
                 resume_index,
                 loaded: resume.is_some(),
                 host: None,
-                level: FrontendLevel::CURRENT,
-                previous: None,
+                previous: previous.map(Box::new),
                 predecessor: Default::default(),
             }),
         );

@@ -50,7 +50,7 @@ impl World {
     pub(in crate::sim) fn record_hello(&mut self, node: usize, slot: usize, hello: &Hello) {
         self.disasters
             .hellos
-            .insert(hello.frontend.clone(), hello.evidence());
+            .insert(hello.frontend.clone(), hello.previous.as_deref().cloned());
 
         let saved = hello.predecessor.position;
         self.disasters

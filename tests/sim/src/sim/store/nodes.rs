@@ -92,7 +92,9 @@ impl World {
         if let ToStore::Hello(hello) = &message {
             self.record_hello(node, slot, hello);
             let session = hello
-                .evidence()
+                .previous
+                .as_deref()
+                .cloned()
                 .or(hello.predecessor.position.map(Into::into))
                 .filter(|session| session.cluster == self.store.reference.cluster_id());
             let reported = &mut self.store.nodes[node].reported;

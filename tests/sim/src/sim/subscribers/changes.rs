@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use leasehold_proto::types::{IaKind, Prefix};
 use leasehold_proto::v1;
-use leasehold_store_core::machine::{Command, FORMAT_ATOMIC_HOSTS};
+use leasehold_store_core::machine::Command;
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 
@@ -65,7 +65,7 @@ impl World {
         }
     }
 
-    /// Half of the ports have an order from the start, so that the upgrade of the format finds reservations in use.
+    /// Half of the ports have an order from the start.
     pub(in crate::sim) fn take_first_orders(&mut self) {
         let access = self.plan.access;
         let source = match (access.has_lookups, access.has_reservations) {
@@ -82,12 +82,6 @@ impl World {
                     source,
                 },
             );
-
-            // The previous format lets two partners choose different lines for one reservation.
-            let other = Line(line.0 + 1);
-            if self.plan.upgrade_at > 0 && source == Source::Line && self.look_alike(line, other) {
-                self.vacate(other);
-            }
         }
         self.sync_inventory();
     }
@@ -311,8 +305,7 @@ impl World {
             }
         }
 
-        let is_atomic = self.plan.seed.is_multiple_of(3)
-            && self.store.reference.format() >= FORMAT_ATOMIC_HOSTS;
+        let is_atomic = self.plan.seed.is_multiple_of(3);
         if is_atomic && !removed.is_empty() {
             removed.retain(|name| hosts.iter().all(|host| host.name != *name));
             return self.submit(Command::ReplaceHosts(v1::ReplaceHosts {

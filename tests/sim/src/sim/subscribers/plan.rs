@@ -73,10 +73,6 @@ impl Plan {
         }
         configure(&mut plan.network, access);
 
-        // The previous format cannot keep subscribers apart, so the provider's changes start after the upgrade.
-        if rng.random_bool(0.25) {
-            plan.upgrade_at = secs(rng.random_range(60..200));
-        }
         plan.draw_changes(&mut rng);
 
         plan = plan.with_free_lease_limit().with_caching();
@@ -159,7 +155,7 @@ impl Plan {
         plan.without_faults().without_delays()
     }
 
-    /// The same plan, but the store never leaves the format of release 0.4.0.
+    /// The same plan, but the store never reaches the current format.
     #[must_use]
     pub fn without_upgrade(mut self) -> Self {
         self.upgrade_at = Nanos::MAX;
@@ -172,7 +168,7 @@ impl Plan {
 
     fn draw_changes(&mut self, rng: &mut SmallRng) {
         let gap = secs(rng.random_range(5..40));
-        let mut at = self.upgrade_at + secs(5);
+        let mut at = secs(5);
         while at < self.faults_for {
             self.script.push((
                 at,

@@ -6,7 +6,7 @@ use leasehold_proto::lease::LeaseState;
 use leasehold_proto::types::Prefix;
 use leasehold_proto::v1;
 use leasehold_sim::pair::{Client, Pair, Relay, network};
-use leasehold_store_core::machine::{Command, FORMAT_LINES, FORMAT_VERSION};
+use leasehold_store_core::machine::Command;
 
 fn reserved(line: u8) -> Prefix {
     format!("2001:db8:e00:{line}00::/56")
@@ -84,8 +84,8 @@ fn any_router_on_the_line_gets_its_reservation_even_without_the_store() {
 }
 
 #[test]
-fn a_frontend_that_has_missed_the_upgrade_does_not_choose_a_line_alone() {
-    let mut pair = Pair::in_format(identified_by("interface_id"), FORMAT_LINES);
+fn a_disconnected_frontend_does_not_choose_a_line_alone() {
+    let mut pair = Pair::new(identified_by("interface_id"));
     pair.command(Command::PutHosts {
         hosts: vec![host(1)],
         replace: false,
@@ -95,7 +95,6 @@ fn a_frontend_that_has_missed_the_upgrade_does_not_choose_a_line_alone() {
     }
     pair.advance(secs(3));
     pair.cut("fe-b");
-    pair.format = FORMAT_VERSION;
 
     let reply = router(1, "p1").obtain_at(&mut pair, Some("fe-a"), TIMEOUT);
     assert_eq!(reply.unwrap().lease(), Some(reserved(1)));

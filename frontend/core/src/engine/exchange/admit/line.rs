@@ -134,7 +134,8 @@ pub(crate) fn match_holder(
             };
             holder.includes(link, own, setting)
         }),
-        None if leases.fixed().needs_claim(leases.session(), host) => return LineMatch::Unclaimed,
+        // The store chooses among the relays that have the port. The key of an answer names its relay.
+        None if host.answer().is_none() => return LineMatch::Unclaimed,
         None => return LineMatch::Unrestricted,
     };
 
@@ -160,7 +161,7 @@ fn is_first_use_on_a_line(
     reservation.access == Access::Open
         && !host.key.is_port()
         && leases.session().is_connected()
-        && leases.fixed().needs_claim(leases.session(), host)
+        && host.answer().is_none()
         && leases.fixed().line_of(reservation).is_none()
         && of_sender(setting, sender).is_some()
 }

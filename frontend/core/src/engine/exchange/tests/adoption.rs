@@ -76,7 +76,6 @@ pub(super) fn commit_batches(
         events.push(StoreEvent::Batch(BatchOutcome {
             sequence,
             unseen: Default::default(),
-            decides_lines: true,
             stamp,
             extended: true,
             refused,

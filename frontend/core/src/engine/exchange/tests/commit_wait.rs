@@ -48,7 +48,6 @@ fn commit_batches(fx: &mut Fixture, refusal: Option<UpdateRefusal>) -> Vec<Respo
         fx.event(StoreEvent::Batch(BatchOutcome {
             sequence,
             unseen: Default::default(),
-            decides_lines: true,
             stamp,
             extended: true,
             refused,

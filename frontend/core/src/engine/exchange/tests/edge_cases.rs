@@ -352,7 +352,6 @@ fn clocks_and_indexes_near_maximum_do_not_wrap() {
                 let outcome = BatchOutcome {
                     sequence: batch.sequence,
                     unseen: Default::default(),
-                    decides_lines: true,
                     stamp: ClusterTime::from_millis(u64::MAX - 2),
                     extended: true,
                     refused: vec![],

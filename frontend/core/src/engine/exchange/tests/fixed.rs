@@ -5,9 +5,7 @@ use super::message::{DUID, OTHER_DUID, Response, relayed};
 use super::{Fixture, Msg};
 use crate::codec::wire::{msg, opt};
 use leasehold_model::host::{Access, FixedBounds, HostEvent, Reservation};
-use leasehold_model::session::{
-    BatchOutcome, FromStore, LoadChunk, RangeRecord, StoreEvent, ToStore, Welcome,
-};
+use leasehold_model::session::{FromStore, LoadChunk, RangeRecord, StoreEvent, ToStore, Welcome};
 use leasehold_proto::lease::{LeaseState, UpdateKind};
 use leasehold_proto::types::{Duid, Epoch, LogIndex, RangeId};
 use leasehold_proto::v1;
@@ -584,42 +582,5 @@ fn superseded_session_does_not_assign_a_new_reservation() {
     reserve(&mut fx, &host(DUID, &[OUTSIDE]), &Access::Open);
 
     assert!(fx.send_and_wait(Msg::renew().na(1, &[OUTSIDE])).is_none());
-    assert_eq!(reported_updates(&fx), []);
-}
-
-// Covers R10.
-#[test]
-fn a_line_needs_no_claim_while_the_store_is_too_old_to_decide_one() {
-    let mut wire = network();
-    wire.links[0].identify_by = "interface_id".into();
-    let mut fx = Fixture::with("fe-a", wire);
-    let port = v1::Host {
-        interface_id: b"p1".to_vec(),
-        ..host(&[], &[OUTSIDE])
-    };
-    reserve(&mut fx, &port, &Access::Open);
-
-    fx.wait(1000);
-    for message in std::mem::take(&mut fx.to_store) {
-        if let ToStore::Batch(batch) = message {
-            fx.event(StoreEvent::Batch(BatchOutcome {
-                sequence: batch.sequence,
-                unseen: Default::default(),
-                decides_lines: false,
-                stamp: fx.cluster_now(),
-                extended: true,
-                refused: Vec::new(),
-            }));
-        }
-    }
-
-    let solicit = relayed(
-        "2001:db8:1::1",
-        &[(opt::INTERFACE_ID, b"p1")],
-        Msg::solicit().na(1, &[]),
-    );
-    let offer = fx.send_relayed(&solicit).unwrap();
-
-    assert_eq!(offer.na().one(), prefix(OUTSIDE));
     assert_eq!(reported_updates(&fx), []);
 }

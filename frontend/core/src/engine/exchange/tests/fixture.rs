@@ -392,7 +392,6 @@ impl Fixture {
                     answers.extend(self.event(StoreEvent::Batch(BatchOutcome {
                         sequence: batch.sequence,
                         unseen: Default::default(),
-                        decides_lines: true,
                         stamp: self.cluster_now(),
                         extended: true,
                         refused: vec![],

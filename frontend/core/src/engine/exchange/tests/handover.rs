@@ -94,7 +94,6 @@ fn round(fx: &mut Fixture, parts: &mut Vec<Handover>) -> Vec<Response> {
         let sequence = batch.sequence;
         let stamp = fx.cluster_now();
         answers.extend(fx.event(StoreEvent::Batch(BatchOutcome {
-            decides_lines: true,
             sequence,
             unseen: Default::default(),
             stamp,

@@ -233,7 +233,6 @@ fn held_renewal_is_retried_after_reconnect() {
     let outcome = leasehold_model::session::BatchOutcome {
         sequence,
         unseen: Default::default(),
-        decides_lines: true,
         stamp,
         extended: true,
         refused: Vec::new(),

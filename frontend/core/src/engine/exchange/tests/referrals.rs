@@ -59,7 +59,6 @@ fn commit_once(fx: &mut Fixture) {
     for message in std::mem::take(&mut fx.to_store) {
         if let ToStore::Batch(batch) = message {
             fx.event(StoreEvent::Batch(BatchOutcome {
-                decides_lines: true,
                 sequence: batch.sequence,
                 unseen: Default::default(),
                 stamp: fx.cluster_now(),

@@ -403,7 +403,6 @@ impl Leases {
 
         self.session
             .apply_outcome(self.table.network(), now, first_sent, outcome);
-        self.fixed.store_decides_lines = outcome.decides_lines;
 
         let kept = &mut self.handover.kept;
         kept.unseen = outcome.unseen;

@@ -208,13 +208,6 @@ impl Fixed {
         )))
     }
 
-    /// Whether the store must choose among the relays that have a host's port. It need not for the answer to a lookup,
-    /// whose key names its relay.
-    pub(crate) fn needs_claim(&self, session: &Session, host: &Host) -> bool {
-        // A disconnected frontend may have missed the upgrade, after which the store may have chosen another line.
-        (self.store_decides_lines || !session.is_connected()) && host.answer().is_none()
-    }
-
     /// Releases or declines a reserved address or prefix. Returns whether it could be the client's fixed lease; the
     /// store makes the final decision. Queues no update if `kind` is `None`.
     pub(in crate::engine::leases) fn end_fixed(

@@ -49,8 +49,6 @@ pub(crate) struct Fixed {
     withdrawn: withdrawn::Withdrawn,
     /// The latest promise of each fixed lease whose client or route this session has changed, until the store has applied it.
     new_holders: BTreeMap<Prefix, LeaseUpdate>,
-    /// See `BatchOutcome::decides_lines`.
-    pub(super) store_decides_lines: bool,
 }
 
 impl Fixed {

@@ -7,7 +7,7 @@ use leasehold_model::session::HostProof;
 use leasehold_proto::v1::{self, Hardware};
 use prost::Message;
 
-/// Adds the hardware to the author of a file. Older releases ignore the field.
+/// Adds the hardware to the author of a file.
 pub(super) fn stamp(author: &mut Option<v1::FileAuthor>, hardware: &Hardware) {
     if let Some(author) = author
         && *hardware != Hardware::default()

@@ -11,7 +11,6 @@ use leasehold_model::pool::Pool;
 use leasehold_model::session::{
     BatchOutcome, Heartbeat, Hello, InterfaceHealth, Liveness, SessionBatch, ToStore, Welcome,
 };
-use leasehold_proto::frontend_level::FrontendLevel;
 use leasehold_proto::sabotage::{Mechanism, is_off};
 use leasehold_proto::time::LocalTime;
 use leasehold_proto::types::UpdateSeq;
@@ -30,7 +29,6 @@ impl Session {
                 resume_epoch: self.epoch,
                 resume_index: self.events.read,
                 loaded: self.is_loaded(),
-                level: FrontendLevel::CURRENT,
                 host: self.host,
                 previous: self.previous.clone(),
                 predecessor: self.predecessor.clone(),
@@ -84,11 +82,7 @@ impl Session {
 
     /// Prepares for what follows Welcome: the missed events, or a load.
     pub(in crate::engine::leases) fn start_stream(&mut self, welcome: &Welcome) {
-        // During an upgrade, some leaders send no ID.
-        if !welcome.cluster.is_none() {
-            self.cluster = welcome.cluster;
-        }
-
+        self.cluster = welcome.cluster;
         self.replay_barrier = welcome.resumed.then(|| self.next_sequence());
         if !welcome.resumed {
             self.is_loaded = false;

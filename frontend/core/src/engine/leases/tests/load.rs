@@ -277,7 +277,7 @@ fn hello_describes_the_latest_session_even_after_it_was_dropped() {
         refuse(&mut fx, reason);
         fx.disconnect();
         fx.connect();
-        let previous = fx.hellos.last().unwrap().evidence().unwrap();
+        let previous = fx.hellos.last().unwrap().previous.clone().unwrap();
         assert_eq!(
             (previous.cluster.0, previous.epoch, previous.answered.next()),
             (1, ME, unanswered)

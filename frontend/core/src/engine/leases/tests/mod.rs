@@ -323,7 +323,6 @@ impl Fixture {
         StoreEvent::Batch(BatchOutcome {
             sequence,
             unseen: Default::default(),
-            decides_lines: true,
             stamp: self.cluster(),
             extended,
             refused: refused.collect(),
