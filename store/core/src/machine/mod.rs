@@ -32,12 +32,7 @@ pub use command::{
     QuarantineRequest, RestoreOptions, Vouch,
 };
 pub use error::{IndexError, InvariantError};
-pub use format::{
-    FORMAT_ATOMIC_HOSTS, FORMAT_CREDENTIALS, FORMAT_FIRST, FORMAT_HOOKS, FORMAT_LINES,
-    FORMAT_LOOKUPS, FORMAT_POOL_WAITS, FORMAT_PREVIOUS_RELEASE, FORMAT_RANDOM_RANGES,
-    FORMAT_RECOVERY, FORMAT_REQUEST_EVENTS, FORMAT_SAMPLES, FORMAT_SECOND, FORMAT_VERSION,
-    FormatError, STEP_MAX,
-};
+pub use format::{FORMAT_FIRST, FORMAT_PREVIOUS_RELEASE, FORMAT_VERSION, FormatError, STEP_MAX};
 pub use outcome::{
     Applied, Audience, Change, ChangedRecord, CredentialRefusal, DeclareRefusal, Event, HeldChange,
     NetworkRefusal, Outcome, OverrideRefusal, ReconfigureRefusal, RecordKey,

@@ -1,7 +1,6 @@
 //! RADIUS accounting sessions: one for each lease and accounting hook.
 
 use super::Machine;
-use crate::machine::format::{FORMAT_RADIUS_LOGINS, FORMAT_SUBSCRIBERS};
 use crate::machine::tables::Hook;
 use leasehold_model::lookup::AnswerKeys;
 use leasehold_model::network::Link;
@@ -19,17 +18,12 @@ impl Machine {
         hook: &Hook,
         session: &v1::AccountingSession,
     ) -> bool {
-        if !self.limits_interim_updates() {
+        if !self.cluster.format.limits_interim_updates() {
             return true;
         }
 
         !self.hooks.is_queued(id, session.interim_number)
             && hook.queue_bytes < hook.settings.queue_limit_bytes / 2
-    }
-
-    /// Whether sessions record the numbers of their queued events, so that each has at most one Interim-Update queued.
-    fn limits_interim_updates(&self) -> bool {
-        self.cluster.format >= FORMAT_RADIUS_LOGINS
     }
 
     /// The lease's session, or the one that this event starts. It keeps its first user, because the answer that named
@@ -40,7 +34,7 @@ impl Machine {
         lease: &Lease,
         event: &v1::HookEventRow,
     ) -> v1::AccountingSession {
-        let number = if self.limits_interim_updates() {
+        let number = if self.cluster.format.limits_interim_updates() {
             self.hooks.next_number(hook)
         } else {
             0
@@ -81,7 +75,7 @@ impl Machine {
         let relay = lease.extra.as_ref().and_then(LeaseExtra::relay);
         let keys = AnswerKeys::of_client(link, duid, relay)?;
 
-        if self.cluster.format >= FORMAT_SUBSCRIBERS {
+        if self.cluster.format.keeps_subscribers_apart() {
             Some(keys)
         } else {
             Some(keys.in_format_5())

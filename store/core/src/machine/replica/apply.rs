@@ -4,10 +4,7 @@
 
 use super::Machine;
 use crate::machine::command::{Command, CommandBatch, JournalOffer};
-use crate::machine::format::{
-    FORMAT_BOUNDED_WAITS, FORMAT_JOURNAL, FORMAT_LEASES_FOLLOW, FORMAT_POOL_WAITS, FORMAT_RECOVERY,
-    FORMAT_REQUEST_EVENTS,
-};
+use crate::machine::format::Format;
 use crate::machine::outcome::{Applied, Audience, Change, Outcome};
 use crate::machine::prepared::ParsedNetworks;
 use crate::machine::rules::hosts::{edit, fixed_leases, replace};
@@ -18,7 +15,8 @@ use crate::machine::rules::ranges::{grants, ownership};
 use crate::machine::rules::recovery::{handover, holds, old_promises, unconfirmed};
 use crate::machine::rules::sessions::{opening, predecessor, termination};
 use crate::machine::rules::{changes, held, reconfigure};
-use crate::machine::tables::{Cluster, RowKey};
+use crate::machine::tables::RowKey;
+use leasehold_model::network::Network;
 use leasehold_model::session::{BatchOutcome, SessionBatch, StoreEvent};
 use leasehold_proto::lease::{Lease, LeaseState};
 use leasehold_proto::sabotage::{Mechanism, is_off};
@@ -64,26 +62,16 @@ impl Machine {
 
         // Restored leases are not new, so they cause no events.
         let has_hooks = !self.hooks.by_id.is_empty() && self.cluster.identity.is_some();
+        let has_request_events = has_hooks && Format(batch.format).has_request_events();
         self.activity.changes = (with_changes || has_hooks).then(Vec::new);
-        self.activity.requested = (has_hooks && has_request_events(batch)).then(Default::default);
+        self.activity.requested = has_request_events.then(Default::default);
         let reported_before = held::all_reported_until(&self.cluster, &self.sessions);
         let network_before = self.cluster.network.clone();
 
-        self.cluster.applied = index;
-        self.cluster.entropy = batch.entropy;
-        if !self.is_rolled_back() {
-            self.cluster.time = self.cluster.time.max(batch.stamp);
-        }
-        if records_wall_clock(batch) {
-            self.cluster.unix_ms = batch.unix_ms;
-        }
-        if self.cluster.format != batch.format {
-            self.change_format(batch.format);
-        }
-        if self.cluster.successor_since_unix_ms == Some(0) {
-            self.cluster.successor_since_unix_ms = Some(batch.unix_ms);
-        }
+        // 1. Time and format come first, because every rule reads them.
+        self.start_entry(index, batch);
 
+        // 2. Commands precede timers, so that a renewal saves a lease that would expire in the same entry.
         let mut out = Applied::default();
         for command in &batch.commands {
             let outcome = self.dispatch(command, networks, &mut out);
@@ -91,27 +79,11 @@ impl Machine {
             out.outcomes.push(outcome);
         }
 
-        if margins::lower_margins(
-            &mut self.cluster,
-            &self.sessions,
-            &self.pools,
-            &self.leases,
-            &self.reservations,
-        ) {
-            self.rebuild_timers();
-        }
-        self.session_writer().defer_blocked_leases();
-        self.run_due(&mut out);
-        unconfirmed::settle_leases(&mut self.lease_writer(), &mut out);
-        unconfirmed::settle_reservations(&self.cluster, &mut self.reservations, &mut out);
-        self.session_writer().defer_blocked_leases();
-        self.reclaimer().free_acknowledged(&mut out);
-        self.settle(&mut out);
-        self.host_writer().settle_reservations(
-            !out.events.is_empty() || !batch.commands.is_empty(),
-            &mut out,
-        );
+        // 3. Ending precedes releasing, so that whatever waits for a lease or session sees that it has ended.
+        self.end_what_is_due(&mut out);
+        self.release_what_has_ended(!batch.commands.is_empty(), &mut out);
 
+        // 4. The leases are final now. DNS and hooks see only each lease's net change.
         let leases = self.leases.take_changed();
         held::collect_held_changes(
             &self.cluster,
@@ -122,13 +94,7 @@ impl Machine {
             reported_before,
             &mut out,
         );
-
-        for change in &out.held {
-            self.name_writer().sync(change);
-        }
-        let released = std::mem::take(&mut self.hosts.released_hostnames);
-        self.name_writer()
-            .sync_hosts(released, network_before.as_ref(), &out.events);
+        self.queue_name_updates(network_before.as_ref(), &out);
 
         let changes = self.activity.changes.take().unwrap_or_default();
         if has_hooks {
@@ -136,13 +102,36 @@ impl Machine {
             self.queue_hook_events(&out.held, &changes, &requested);
         }
 
+        // 5. Rows come last, because the queues of step 4 are rows too.
         self.take_changed_rows(&leases, &mut out);
         self.activity.count_violations(&out.violations);
         (out, changes)
     }
 
-    fn change_format(&mut self, format: u32) {
-        if !self.has_pool_waits() && format >= FORMAT_POOL_WAITS && self.old_promises_may_hold() {
+    fn start_entry(&mut self, index: LogIndex, batch: &CommandBatch) {
+        let format = Format(batch.format);
+        self.cluster.applied = index;
+        self.cluster.entropy = batch.entropy;
+
+        // R11: nothing may expire in a store that is known to lack renewals.
+        if !self.is_rolled_back() {
+            self.cluster.time = self.cluster.time.max(batch.stamp);
+        }
+        if format.records_wall_clock() {
+            self.cluster.unix_ms = batch.unix_ms;
+        }
+        if self.cluster.format != format {
+            self.change_format(format);
+        }
+        if self.cluster.successor_since_unix_ms == Some(0) {
+            self.cluster.successor_since_unix_ms = Some(batch.unix_ms);
+        }
+    }
+
+    /// Migrates the state. Every replica does so at the first entry in the new format.
+    fn change_format(&mut self, format: Format) {
+        let gains_pool_waits = !self.cluster.format.has_pool_waits() && format.has_pool_waits();
+        if gains_pool_waits && self.old_promises_may_hold() {
             // The wait stays as long as it was, but random ranges must know where prefixes were delegated.
             holds::cover_pools(
                 &mut self.cluster,
@@ -153,16 +142,59 @@ impl Machine {
         }
 
         self.cluster.format = format;
-        // Lease migration between pools depends on the format, so successor pools are prepared when it changes.
-        if self.cluster.format >= FORMAT_LEASES_FOLLOW {
+        if format.tracks_acked_limits() {
             reshape::init_unacked_limits(&self.cluster, &mut self.pools);
         }
         cleanup::find_unsettled(&mut self.sessions, &mut self.pools);
         versions::save_initial_version(&mut self.cluster);
+        // Lease migration between pools depends on the format, so successor pools are prepared when it changes.
         successors::prepare_successors(&self.cluster, &mut self.sessions, &mut self.pools);
         // The format also determines which sessions block the freeing of an ended lease.
         self.leases.rescan_all();
         self.session_writer().schedule_sessions();
+    }
+
+    /// Ends the sessions, leases and waits whose time has come.
+    fn end_what_is_due(&mut self, out: &mut Applied) {
+        // Deadlines include the margins, so those are lowered first.
+        if margins::lower_margins(
+            &mut self.cluster,
+            &self.sessions,
+            &self.pools,
+            &self.leases,
+            &self.reservations,
+        ) {
+            self.rebuild_timers();
+        }
+
+        // A replica that was rebuilt from rows has no timers for blocked leases yet. It must fire the same ones below as
+        // a replica that never restarted.
+        self.session_writer().defer_blocked_leases();
+        self.run_due(out);
+
+        unconfirmed::settle_leases(&mut self.lease_writer(), out);
+        unconfirmed::settle_reservations(&self.cluster, &mut self.reservations, out);
+    }
+
+    /// Frees the leases that no session can extend any more, then the pools, ranges and reservations that waited for them.
+    fn release_what_has_ended(&mut self, has_commands: bool, out: &mut Applied) {
+        // The timers may have ended more leases, or deleted a session that blocked some.
+        self.session_writer().defer_blocked_leases();
+        self.reclaimer().free_acknowledged(out);
+        self.settle(out);
+
+        let may_end_wait = has_commands || !out.events.is_empty();
+        self.host_writer().settle_reservations(may_end_wait, out);
+    }
+
+    fn queue_name_updates(&mut self, network_before: Option<&Arc<Network>>, out: &Applied) {
+        for change in &out.held {
+            self.name_writer().sync(change);
+        }
+
+        let released = std::mem::take(&mut self.hosts.released_hostnames);
+        self.name_writer()
+            .sync_hosts(released, network_before, &out.events);
     }
 
     fn dispatch(
@@ -320,13 +352,13 @@ impl Machine {
 
         if let Some(session) = self.sessions.get_mut(epoch) {
             session.applied_sequence = applied.max(batch.sequence);
-            if supports_journals(&self.cluster) {
+            if self.cluster.format.has_journals() {
                 session.applied_nonce = batch.nonce;
                 if let Some(version) = &mut session.working_set_version {
                     *version = batch.working_set_version.max(*version);
                 }
             }
-            if session.superseded_by.is_some() && evicts_sessions(&self.cluster) {
+            if session.superseded_by.is_some() && self.cluster.format.evicts_sessions() {
                 session.last_batch_at = self.cluster.time;
             }
         }
@@ -464,21 +496,4 @@ impl Machine {
 /// Whether a session's batch was applied before. `applied` is the last one that was.
 fn is_repeated(batch: &SessionBatch, applied: UpdateSeq) -> bool {
     batch.sequence <= applied && !is_off(Mechanism::Idempotence)
-}
-
-fn has_request_events(batch: &CommandBatch) -> bool {
-    batch.format >= FORMAT_REQUEST_EVENTS
-}
-
-fn records_wall_clock(batch: &CommandBatch) -> bool {
-    batch.format >= FORMAT_RECOVERY
-}
-
-fn supports_journals(cluster: &Cluster) -> bool {
-    cluster.format >= FORMAT_JOURNAL
-}
-
-/// Whether a superseded session is evicted after it stops sending batches (R6).
-fn evicts_sessions(cluster: &Cluster) -> bool {
-    cluster.format >= FORMAT_BOUNDED_WAITS
 }

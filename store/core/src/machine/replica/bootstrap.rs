@@ -12,7 +12,6 @@
 use super::Machine;
 use crate::machine::command::{Bootstrap, RestoreOptions};
 use crate::machine::error::InvalidRow;
-use crate::machine::format::FORMAT_LEASES_FOLLOW;
 use crate::machine::outcome::Outcome;
 use crate::machine::rules::network::versions;
 use crate::machine::rules::ranges::ahead;
@@ -31,7 +30,7 @@ impl Machine {
         }
 
         // Running frontends can rebuild a cluster without any rows.
-        let needs_no_rows = params.restored.is_some() && self.uses_survivors();
+        let needs_no_rows = params.restored.is_some() && self.cluster.format.uses_survivors();
         if self.cluster.restoring != params.restored.is_some() && !needs_no_rows {
             return Outcome::RestoreIncomplete;
         }
@@ -158,7 +157,7 @@ impl Machine {
             }
             RowKey::Pool(id) => {
                 self.pools.detach(id, applied);
-                if self.restores_waits_and_limits() {
+                if self.cluster.format.restores_waits_and_limits() {
                     self.pools.mark_limits_acked(id);
                 }
             }
@@ -173,18 +172,13 @@ impl Machine {
         }
     }
 
-    /// Whether a restore inherits the wait in its rows, and marks the limits of their pools as acknowledged.
-    fn restores_waits_and_limits(&self) -> bool {
-        self.cluster.format >= FORMAT_LEASES_FOLLOW
-    }
-
     /// Completes a restore: builds the indexes and sets the time from which ranges may be granted.
     fn finish_restore(&mut self, options: &RestoreOptions) {
         self.cluster.restoring = false;
         self.cluster.margins.detach();
 
         // The lost cluster may itself have been restored, and still have been waiting for its predecessor's promises.
-        let inherited_wait = if self.restores_waits_and_limits() {
+        let inherited_wait = if self.cluster.format.restores_waits_and_limits() {
             self.cluster.old_promises_until
         } else {
             ClusterTime::ZERO
@@ -200,14 +194,14 @@ impl Machine {
         self.cluster.old_promises_until = match self.cluster.network {
             _ if options.without_waiting => ClusterTime::ZERO,
             // The first network determines the wait.
-            None if self.uses_survivors() => ClusterTime::NEVER,
+            None if self.cluster.format.uses_survivors() => ClusterTime::NEVER,
             _ => until,
         };
 
         let same_network = options.same_network || options.ahead_seed.is_some();
         let is_same_network = same_network && inherited_wait <= self.cluster.time;
         succession::await_old_frontends(&mut self.cluster, &self.sessions, is_same_network);
-        if self.uses_survivors() {
+        if self.cluster.format.uses_survivors() {
             self.cluster.successor_since_unix_ms = Some(0);
             self.cluster.touch(RowKey::DataLoss);
             succession::identify_lost_cluster(
@@ -218,7 +212,7 @@ impl Machine {
             );
         }
 
-        if self.has_pool_waits() {
+        if self.cluster.format.has_pool_waits() {
             self.start_pool_waits(inherited_wait, lost.records());
         }
 

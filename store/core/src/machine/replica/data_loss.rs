@@ -2,7 +2,6 @@
 
 use super::Machine;
 use crate::machine::command::Vouch;
-use crate::machine::format::{FORMAT_POOL_WAITS, FORMAT_RECOVERY};
 use crate::machine::outcome::{Applied, Outcome, OverrideRefusal};
 use crate::machine::rules::recovery::data_loss::{self, SessionOrigin};
 use crate::machine::rules::recovery::{holds, unconfirmed};
@@ -31,16 +30,6 @@ impl Machine {
     #[must_use]
     pub fn has_lost_leases_in(&self, pool: &Pool) -> bool {
         self.cluster.data_loss.holds_pool(pool)
-    }
-
-    /// Whether a restore follows R11, and so uses what surviving frontends can prove.
-    pub(super) fn uses_survivors(&self) -> bool {
-        self.cluster.format >= FORMAT_RECOVERY
-    }
-
-    /// Whether each pool has its own wait after a restore.
-    pub(super) fn has_pool_waits(&self) -> bool {
-        self.cluster.format >= FORMAT_POOL_WAITS
     }
 
     pub(crate) fn origin_of(

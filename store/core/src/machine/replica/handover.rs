@@ -50,7 +50,10 @@ impl Machine {
             to: session.opened_at,
         };
 
-        if !self.uses_survivors() || part.cluster.is_none() || self.predecessors().is_empty() {
+        if !self.cluster.format.uses_survivors()
+            || part.cluster.is_none()
+            || self.predecessors().is_empty()
+        {
             return self.apply_leases_only(&frontend, epoch, part, out);
         }
         if !self.cluster.accepts_handover() || !self.cluster.is_predecessor(part.cluster) {
@@ -72,7 +75,7 @@ impl Machine {
             return;
         }
 
-        if self.has_pool_waits() {
+        if self.cluster.format.has_pool_waits() {
             holds::cover_part(&mut self.cluster, &self.pools, part, shift);
             for span in &part.closed {
                 holds::cover_former_pool(&mut self.cluster, *span);
@@ -161,7 +164,7 @@ impl Machine {
             let old = &mut self.cluster.old_frontends;
             old.closed.add(first, last);
             old.succession.unrecorded.add(first, last);
-            if self.has_pool_waits() {
+            if self.cluster.format.has_pool_waits() {
                 holds::cover_former_pool(&mut self.cluster, (first, last));
             }
         }
@@ -188,7 +191,7 @@ impl Machine {
         }
 
         old_promises::cover_handover(&mut self.cluster, header, shift);
-        if self.has_pool_waits() {
+        if self.cluster.format.has_pool_waits() {
             holds::cover_header(&mut self.cluster, &self.reservations, header, shift);
         }
 

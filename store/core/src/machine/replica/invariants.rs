@@ -2,7 +2,7 @@
 
 use super::Machine;
 use crate::machine::error::InvariantError;
-use crate::machine::format::{FORMAT_GRADUAL_RELEASE, STEP_MAX};
+use crate::machine::format::STEP_MAX;
 use crate::machine::rules::hosts::find;
 use crate::machine::rules::ranges::random::first_random_index;
 use crate::machine::tables::{RangeUse, ReservationRecord};
@@ -117,7 +117,7 @@ pub fn range_owners_exist(machine: &Machine) -> Result<(), InvariantError> {
 /// Whether the ranges of a terminated session may take several entries to be closed.
 fn may_release_in_steps(machine: &Machine) -> bool {
     let records = machine.ranges.count(range_map::ALL, |_| true);
-    machine.cluster.format >= FORMAT_GRADUAL_RELEASE && records > STEP_MAX as u64
+    machine.cluster.format.withdraws_gradually() && records > STEP_MAX as u64
 }
 
 /// Exactly the ranges granted or skipped so far have records, apart from random ones and those proven after a restore.

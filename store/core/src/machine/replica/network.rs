@@ -54,7 +54,7 @@ impl Machine {
         if is_unknown {
             old_promises::cover_network(&mut self.cluster, &self.pools, &self.reservations);
         }
-        if self.has_pool_waits() && self.old_promises_may_hold() {
+        if self.cluster.format.has_pool_waits() && self.old_promises_may_hold() {
             let origin = if is_unknown {
                 Origin::Possible
             } else {

@@ -111,10 +111,9 @@ impl Machine {
     /// that can read the log can read the rows.
     #[must_use]
     pub fn format(&self) -> u32 {
-        if self.cluster.format == 0 {
-            FORMAT_VERSION
-        } else {
-            self.cluster.format
+        match self.cluster.format.0 {
+            0 => FORMAT_VERSION,
+            format => format,
         }
     }
 

@@ -5,7 +5,7 @@
 
 use super::Machine;
 use crate::machine::error::InvalidRow;
-use crate::machine::format::check_format;
+use crate::machine::format::{Format, check_format};
 use crate::machine::outcome::{Applied, RecordKey};
 use crate::machine::rules::network::{cleanup, versions};
 use crate::machine::tables::{
@@ -447,7 +447,7 @@ impl Machine {
 
     fn load_cluster(&mut self, row: &v1::ClusterRow) -> Result<(), InvalidRow> {
         check_format(row.format_version)?;
-        self.cluster.format = row.format_version;
+        self.cluster.format = Format(row.format_version);
 
         if !row.cluster.is_empty() {
             self.cluster.identity = Some(Identity {

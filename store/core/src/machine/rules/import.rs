@@ -4,7 +4,6 @@
 //! assigned the address meanwhile, its update reveals the conflict (R8).
 
 use super::leases::writer::stamp;
-use crate::machine::format::{FORMAT_IMPORT_SUBSCRIBERS, FORMAT_LINES};
 use crate::machine::tables::{Cluster, LeaseTable, PoolTable, ReservationTable, SessionTable};
 use leasehold_model::host::{Access, HostKey, Reservation};
 use leasehold_model::line::{Line, levels_of};
@@ -151,11 +150,6 @@ fn is_untouched_import(lease: &Lease) -> bool {
     lease.epoch.is_none() && lease.others_version == LogIndex(0) && lease.created > LogIndex(0)
 }
 
-/// Whether an import keeps relay data, and leases outside the pools on links with a lookup.
-fn imports_subscribers(cluster: &Cluster) -> bool {
-    cluster.format >= FORMAT_IMPORT_SUBSCRIBERS
-}
-
 /// The tables that an imported lease is checked against.
 pub(crate) struct ImportChecker<'a> {
     pub(crate) cluster: &'a Cluster,
@@ -223,7 +217,7 @@ impl ImportChecker<'_> {
             .reservations
             .at(prefix)
             .any(|reserved| reserved.host.is_some());
-        if !imports_subscribers(self.cluster)
+        if !self.cluster.format.imports_subscribers()
             || has_host
             || candidate.raw.declined
             || candidate.kind != prefix.kind()
@@ -402,7 +396,7 @@ impl ImportChecker<'_> {
             return false;
         };
 
-        self.cluster.format >= FORMAT_LINES
+        self.cluster.format.has_lines()
             && key.is_port()
             && key.fields()[1..].contains(&&line.value[..])
     }
@@ -577,7 +571,7 @@ impl ImportChecker<'_> {
 
     /// Unusable relay data is left out, because refusing the lease would leave its address unprotected.
     fn imported_extra(&self, raw: &v1::ImportedLease) -> Option<LeaseExtra> {
-        if !imports_subscribers(self.cluster) || raw.declined {
+        if !self.cluster.format.imports_subscribers() || raw.declined {
             return None;
         }
 

@@ -4,7 +4,6 @@
 //! until it has acknowledged the removal, after all its earlier updates, or has fully expired (R4). After that it can
 //! change nothing and blocks nothing. Its autonomy is not extended, so the wait always ends.
 
-use crate::machine::format::{FORMAT_LINKS_WITHOUT_POOLS, FORMAT_MEMBERSHIP, FORMAT_SUBSCRIBERS};
 use crate::machine::tables::{Cluster, PoolState, PoolTable, Session, SessionTable};
 use leasehold_proto::lease::Lease;
 use leasehold_proto::types::{FrontendId, LinkId, LogIndex, RelationshipId};
@@ -22,7 +21,9 @@ pub(super) fn may_report(
         .get(&relationship)
         .and_then(|m| m.frontends.get(&session.frontend));
     member.is_some_and(|left| {
-        left.is_none_or(|left| session.acked_index < left || cluster.format < FORMAT_MEMBERSHIP)
+        left.is_none_or(|left| {
+            session.acked_index < left || !cluster.format.stops_removed_frontends()
+        })
     })
 }
 
@@ -45,7 +46,7 @@ pub(super) fn left_at(
     relationship: RelationshipId,
     session: &Session,
 ) -> Option<LogIndex> {
-    if cluster.format < FORMAT_MEMBERSHIP {
+    if !cluster.format.stops_removed_frontends() {
         return None;
     }
     let members = sessions.relationships.get(&relationship)?;
@@ -55,12 +56,12 @@ pub(super) fn left_at(
 /// Whether the leases on a link belong to lines, which are kept apart even if their routers have the
 /// same DUID.
 pub(super) fn leases_belong_to_lines(cluster: &Cluster, link: LinkId) -> bool {
-    cluster.format >= FORMAT_SUBSCRIBERS && cluster.identify_by(link).is_some()
+    cluster.format.keeps_subscribers_apart() && cluster.identify_by(link).is_some()
 }
 
 /// Whether the configuration allows extending a session's autonomy.
 pub(super) fn is_extendable(cluster: &Cluster, session: &Session) -> bool {
-    cluster.format < FORMAT_MEMBERSHIP || cluster.is_configured(&session.frontend)
+    !cluster.format.stops_removed_frontends() || cluster.is_configured(&session.frontend)
 }
 
 /// Whether a frontend is, or recently was, a partner in a relationship that serves `link`.
@@ -81,7 +82,7 @@ pub(super) fn relationships_on(
     pools: &PoolTable,
     link: LinkId,
 ) -> impl Iterator<Item = RelationshipId> {
-    let network = if cluster.format >= FORMAT_LINKS_WITHOUT_POOLS {
+    let network = if cluster.format.registers_without_pools() {
         cluster.network.as_ref()
     } else {
         None

@@ -8,7 +8,6 @@
 
 use super::held::held_at;
 use super::name_claims::claim;
-use crate::machine::format::{FORMAT_HOSTNAMES, FORMAT_RECOVERY};
 use crate::machine::outcome::{Event, HeldChange, Outcome};
 use crate::machine::tables::{
     Cluster, HostTable, LeaseTable, NameTable, ReservationTable, SessionTable, ready_updates,
@@ -123,16 +122,6 @@ fn successor(row: &NameRow, mut new: NameRow) -> Option<NameRow> {
     Some(new)
 }
 
-/// Whether a host's name outranks those of other clients, and ends with its reservation.
-fn hosts_own_names(cluster: &Cluster) -> bool {
-    cluster.format >= FORMAT_HOSTNAMES
-}
-
-/// Whether a restored row's updates are resent.
-fn resends_after_restore(cluster: &Cluster) -> bool {
-    cluster.format >= FORMAT_RECOVERY
-}
-
 /// The DNS rows, and the tables that determine which lease holds an address.
 pub(crate) struct NameWriter<'a> {
     pub(crate) cluster: &'a Cluster,
@@ -182,7 +171,7 @@ impl NameWriter<'_> {
             ..NameRow::default()
         };
 
-        if hosts_own_names(self.cluster) {
+        if self.cluster.format.hosts_own_names() {
             let is_used_by_host = || {
                 self.rivals(&row)
                     .any(|(_, other)| other.claim() == NameClaim::Host)
@@ -317,7 +306,7 @@ impl NameWriter<'_> {
         let Some(network) = &self.cluster.network else {
             return;
         };
-        if !hosts_own_names(self.cluster) || network.to_wire().zones.is_empty() {
+        if !self.cluster.format.hosts_own_names() || network.to_wire().zones.is_empty() {
             return;
         }
 
@@ -420,7 +409,7 @@ impl NameWriter<'_> {
     /// Queues a restored row's updates again, because the old cluster may have removed its records.
     pub(crate) fn requeue_restored(&mut self, address: u128) {
         self.dns.detach(address, self.cluster.applied);
-        if resends_after_restore(self.cluster)
+        if self.cluster.format.resends_after_restore()
             && let Some(row) = self.dns.get(&address)
         {
             self.requeue_name(address, row.removing);
@@ -504,7 +493,7 @@ impl NameWriter<'_> {
         }
 
         // The address's next name may have to displace other rows.
-        if hosts_own_names(self.cluster)
+        if self.cluster.format.hosts_own_names()
             && result.removing
             && self.dns.get(&address).is_some_and(|next| !next.removing)
         {

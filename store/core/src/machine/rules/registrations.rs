@@ -15,7 +15,6 @@
 use super::changes::{record_registration, record_registration_end};
 use super::membership::{link_concerns, relationships_on};
 use super::time_shift::TimeShift;
-use crate::machine::format::FORMAT_REGISTRATION_LIFETIMES;
 use crate::machine::outcome::{Applied, Audience};
 use crate::machine::tables::{
     Activity, Cluster, LeaseTable, PoolTable, RegistrationTable, SessionTable, Timer, Timers,
@@ -132,7 +131,7 @@ impl Registrar<'_> {
             .filter(|l| l.register_addresses);
         link.is_some_and(|link| match self.leases.covering(update.address) {
             Some(lease) if lease.state != LeaseState::Free => {
-                allows_own_prefix(self.cluster)
+                self.cluster.format.allows_own_prefix()
                     && lease.state == LeaseState::Active
                     && lease.is_prefix_of(update.link, &update.duid)
             }
@@ -151,7 +150,7 @@ impl Registrar<'_> {
             .get(&update.address)
             .filter(|r| r.duid == update.duid);
 
-        let as_reported = keeps_reported_lifetimes(self.cluster);
+        let as_reported = self.cluster.format.keeps_reported_lifetimes();
         let bound = if as_reported {
             ClusterTime::NEVER
         } else {
@@ -216,7 +215,8 @@ impl Registrar<'_> {
     /// Ends the registrations covered by a lease that was created or freed. A client keeps those in its own prefix
     /// while the lease is active.
     pub(crate) fn end_registrations_in(&mut self, lease: &Lease, out: &mut Applied) {
-        let keeps_own = lease.state == LeaseState::Active && allows_own_prefix(self.cluster);
+        let keeps_own =
+            lease.state == LeaseState::Active && self.cluster.format.allows_own_prefix();
         let prefix = lease.prefix;
         let covered = self.registrations.range(prefix.bits()..=prefix.last_bits());
         let others = covered.filter(|(_, r)| !(keeps_own && lease.is_prefix_of(r.link, &r.duid)));
@@ -228,7 +228,7 @@ impl Registrar<'_> {
     /// Expires registrations on links where the new configuration disables them; timers then remove them in bounded
     /// steps. This lets an operator clear infinite registrations.
     pub(crate) fn close_registrations(&mut self) {
-        if !keeps_reported_lifetimes(self.cluster) {
+        if !self.cluster.format.keeps_reported_lifetimes() {
             return;
         }
         let Some(network) = self.cluster.network.clone() else {
@@ -295,16 +295,6 @@ impl Registrar<'_> {
             out.emit(Audience::Relationship(relationship), event);
         }
     }
-}
-
-/// Whether a client may register an address in its own delegated prefix.
-pub(super) fn allows_own_prefix(cluster: &Cluster) -> bool {
-    cluster.format >= FORMAT_REGISTRATION_LIFETIMES
-}
-
-/// Whether a registration lasts as long as its client says, rather than [`LEGACY_LIFETIME_MAX`] at most.
-fn keeps_reported_lifetimes(cluster: &Cluster) -> bool {
-    cluster.format >= FORMAT_REGISTRATION_LIFETIMES
 }
 
 pub(crate) fn registration_deadline(

@@ -6,7 +6,7 @@ use super::margins::Margins;
 use super::old_frontends::OldFrontends;
 use super::records::Records;
 use super::row_key::RowKey;
-use crate::machine::format::FORMAT_LEASES_FOLLOW;
+use crate::machine::format::Format;
 use leasehold_model::line::IdentifyBy;
 use leasehold_model::network::Network;
 use leasehold_model::session::Span;
@@ -31,8 +31,7 @@ pub(crate) struct Cluster {
     pub(crate) unix_ms: u64,
     /// The entropy of the entry that is being applied. It is in no row.
     pub(crate) entropy: Option<[u8; 16]>,
-    /// The format of the entry that is being applied, or was applied last. 0: there was none yet.
-    pub(crate) format: u32,
+    pub(crate) format: Format,
     pub(crate) network: Option<Arc<Network>>,
     /// The configuration as written, if the store expands parts of it.
     pub(crate) written: Option<Arc<v1::Network>>,
@@ -145,7 +144,7 @@ impl Cluster {
 
     /// A restore resets `created` to 0 in the leases that it loads. Older formats treat all leases as restored.
     fn is_created_since_restore(&self, lease: &Lease) -> bool {
-        lease.created > LogIndex(0) && self.format >= FORMAT_LEASES_FOLLOW
+        lease.created > LogIndex(0) && self.format.marks_restored_leases()
     }
 
     /// Whether a frontend is listed in a relationship or under `[auto]`, or there is no configuration yet.

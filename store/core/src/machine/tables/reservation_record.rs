@@ -1,7 +1,6 @@
 //! The store's record of a reservation, and its row.
 
 use super::cluster::Cluster;
-use crate::machine::format::FORMAT_SUBSCRIBERS;
 use leasehold_model::host::{Access, FixedBounds, Holder, Reservation};
 use leasehold_model::line::has_pseudo_duid;
 use leasehold_proto::convert::ConvertError;
@@ -107,7 +106,7 @@ impl ReservationRecord {
 
     /// Closes the reservation to all clients and starts waiting for outstanding promises.
     pub(crate) fn stop(&mut self, cluster: &Cluster) -> &mut Wait {
-        let is_by_line = keeps_lines_apart(cluster) && self.is_leased_by_line();
+        let is_by_line = cluster.format.keeps_subscribers_apart() && self.is_leased_by_line();
         self.stop_at(cluster.applied, cluster.time, is_by_line)
     }
 
@@ -247,9 +246,4 @@ impl Wait {
             claimed_by: row.claimed_by.as_deref().map(Duid::new).transpose()?,
         })
     }
-}
-
-/// Whether a reservation belongs to one line at a time.
-fn keeps_lines_apart(cluster: &Cluster) -> bool {
-    cluster.format >= FORMAT_SUBSCRIBERS
 }

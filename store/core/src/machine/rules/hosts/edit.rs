@@ -5,7 +5,7 @@
 
 use super::find::{Renumbered, find_clash, host_named};
 use super::transfer::HostWriter;
-use crate::machine::format::{FORMAT_DEVICE_ANSWERS, FORMAT_LINES, FORMAT_SUBSCRIBERS};
+use crate::machine::format::Format;
 use crate::machine::outcome::{Applied, Audience, Outcome};
 use leasehold_model::host::{Host, HostEvent, HostKey};
 use leasehold_model::lookup::is_for_same_device;
@@ -70,24 +70,18 @@ pub(super) fn join_errors(errors: &[NetworkError]) -> String {
 pub(super) fn storable(
     raw: &v1::Host,
     checked: Result<Host, Vec<NetworkError>>,
-    format: u32,
+    format: Format,
 ) -> Result<Host, String> {
     match checked {
         Err(errors) => Err(join_errors(&errors)),
         Ok(_) if raw.encoded_len() > BYTES_MAX => Err(format!(
             "a host reservation is limited to {BYTES_MAX} bytes: move its options to a class"
         )),
-        Ok(host) if host.is_roaming() && !allows_roaming(format) => Err(
-            "the prefix is not in any pool: set the host's `link`, or upgrade all store nodes"
-                .to_owned(),
-        ),
+        Ok(host) if host.is_roaming() && !format.allows_roaming() => {
+            Err("the prefix is not in any pool: set the host's `link`".to_owned())
+        }
         Ok(host) => Ok(host),
     }
-}
-
-/// Whether a host may have a reserved prefix without a link.
-fn allows_roaming(format: u32) -> bool {
-    format >= FORMAT_LINES
 }
 
 /// Adds hosts to the store, accepting or refusing each independently. With `replace`, a host replaces one of the
@@ -164,7 +158,7 @@ fn evict_answers(writer: &mut HostWriter<'_>, host: &Host, out: &mut Applied) {
 /// Removes the answer that a new answer's router has behind a redundant relay. The router would
 /// otherwise alternate between the two answers.
 fn evict_same_router(writer: &mut HostWriter<'_>, host: &Host, out: &mut Applied) {
-    if writer.cluster.format >= FORMAT_SUBSCRIBERS
+    if writer.cluster.format.keeps_subscribers_apart()
         && let Some(alias) = host
             .answer()
             .and_then(|answer| HostKey::from_bytes(&answer.alias))
@@ -262,7 +256,7 @@ pub(crate) fn put_host(
 
 /// The answer that has a new answer's address under another DUID of the same device.
 fn earlier_answer(writer: &HostWriter<'_>, host: &Host) -> Option<Arc<Host>> {
-    if writer.cluster.format < FORMAT_DEVICE_ANSWERS || host.answer().is_none() {
+    if !writer.cluster.format.answers_follow_devices() || host.answer().is_none() {
         return None;
     }
 

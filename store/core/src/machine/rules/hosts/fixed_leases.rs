@@ -6,9 +6,6 @@
 use super::find::host_with;
 use super::lines;
 use super::transfer::HostWriter;
-use crate::machine::format::{
-    FORMAT_CONTENDERS, FORMAT_IMPORT_KEEPS_FIXED, FORMAT_LINES, FORMAT_SUBSCRIBERS,
-};
 use crate::machine::outcome::Applied;
 use crate::machine::rules::changes::{record_lease_change, record_replacement};
 use crate::machine::rules::deadlines::fixed::{
@@ -100,7 +97,7 @@ fn is_replacement(cluster: &Cluster, record: &ReservationRecord) -> bool {
     let is_roaming = record.link == ANY_LINK && record.shared.host.is_some();
     record.is_by_line
         || is_roaming
-        || (cluster.format >= FORMAT_SUBSCRIBERS && record.is_leased_by_line())
+        || (cluster.format.keeps_subscribers_apart() && record.is_leased_by_line())
 }
 
 fn promise_fixed(
@@ -194,7 +191,7 @@ fn promise_fixed(
 /// Whether a lease is for the router that has a port reservation, according to its hardware address.
 fn is_same_router(cluster: &Cluster, record: &ReservationRecord, lease: &Lease) -> bool {
     let interface = LeaseExtra::interface(lease.extra.as_ref());
-    cluster.format >= FORMAT_LINES && record.shared.is_same_router(interface)
+    cluster.format.has_lines() && record.shared.is_same_router(interface)
 }
 
 /// Makes a new fixed lease cover the promises of the one that it replaces.
@@ -308,7 +305,7 @@ fn claim(
         Some(Access::Only(last)) if last != duid && !is_in_use => {
             hand_over(cluster, &mut record, last, duid)
         }
-        _ if !records_contenders(cluster) || !is_others => return None,
+        _ if !cluster.format.records_contenders() || !is_others => return None,
         // Frontends do not see renewals, so they cannot tell that a lease has expired.
         _ if !is_in_use => record.shared.lease = None,
         _ if record.wait.is_none() => record.contender = Some(Box::new(duid)),
@@ -319,12 +316,7 @@ fn claim(
 
 /// A claim for a line carries its relay data.
 fn is_claim_for_line(cluster: &Cluster, claim: &LeaseUpdate) -> bool {
-    cluster.format >= FORMAT_SUBSCRIBERS && claim.extra.is_some()
-}
-
-/// Whether a claim for a fixed lease that another interface had last is applied.
-fn records_contenders(cluster: &Cluster) -> bool {
-    cluster.format >= FORMAT_CONTENDERS
+    cluster.format.keeps_subscribers_apart() && claim.extra.is_some()
 }
 
 /// Starts moving a port reservation to its next client.
@@ -574,7 +566,7 @@ pub(crate) fn wait_for_imported(writer: &mut HostWriter<'_>, lease: &Lease, out:
 /// A lease of another length does not replace the client's fixed lease, and may protect only a part of
 /// it. Nothing else would protect the rest of a lease that was imported without a host.
 fn outlasts_import(writer: &HostWriter<'_>, prefix: Prefix, imported: &Lease) -> bool {
-    if writer.cluster.format < FORMAT_IMPORT_KEEPS_FIXED || prefix == imported.prefix {
+    if !writer.cluster.format.import_keeps_fixed_leases() || prefix == imported.prefix {
         return false;
     }
 

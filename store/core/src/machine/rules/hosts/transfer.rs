@@ -2,7 +2,6 @@
 
 use super::lines;
 use super::obstacles::{Obstacle, Obstacles};
-use crate::machine::format::FORMAT_SUBSCRIBERS;
 use crate::machine::outcome::Applied;
 use crate::machine::rules::membership::leases_belong_to_lines;
 use crate::machine::tables::{
@@ -206,7 +205,7 @@ impl HostWriter<'_> {
 
     /// The line to which a reservation is restricted when its wait ends, if any.
     fn holder_after_wait(&self, record: &ReservationRecord) -> Option<Arc<Holder>> {
-        if self.cluster.format < FORMAT_SUBSCRIBERS {
+        if !self.cluster.format.keeps_subscribers_apart() {
             return None;
         }
         lines::holder_after_wait(self.cluster, self.hosts, record)

@@ -12,7 +12,6 @@
 use super::conflicts::{record_dispute, record_two_addresses};
 use super::promise::{LeasePool, fresh_lease, is_same_assignment, promise_existing};
 use super::writer::LeaseWriter;
-use crate::machine::format::{FORMAT_LINES, FORMAT_SUBSCRIBERS};
 use crate::machine::outcome::{Applied, Audience};
 use crate::machine::rules::membership::leases_belong_to_lines;
 use crate::machine::rules::ranges::selection::held_by_others;
@@ -88,7 +87,7 @@ pub(super) fn adopt(
         }
         // The owner of a range may have reassigned a free address without reporting that yet, so only it can return one.
         Some(record)
-            if returns_free_leases(writer.cluster)
+            if writer.cluster.format.returns_free_leases()
                 && is_same_assignment(writer.cluster, record, update)
                 && is_unowned(writer, update) =>
         {
@@ -118,20 +117,15 @@ fn adopts_every_claim() -> bool {
     is_off(Mechanism::AdoptionConditions)
 }
 
-/// Whether a client can get its free lease back from the store.
-fn returns_free_leases(cluster: &Cluster) -> bool {
-    cluster.format >= FORMAT_LINES
-}
-
 /// Whether a claim is for the recorded binding itself, rather than for another on its line.
 fn has_same_binding(cluster: &Cluster, record: &Lease, claim: &LeaseUpdate) -> bool {
-    cluster.format >= FORMAT_SUBSCRIBERS && claim.binding == record.binding
+    cluster.format.keeps_subscribers_apart() && claim.binding == record.binding
 }
 
 fn is_of_other_line(cluster: &Cluster, record: &Lease, claim: &LeaseUpdate) -> bool {
     let recorded = Identity::of(&record.binding, record.extra.as_ref());
     let claimant = Identity::of(&claim.binding, claim.extra.as_ref());
-    cluster.format >= FORMAT_SUBSCRIBERS
+    cluster.format.keeps_subscribers_apart()
         && !claimant.is_same_subscriber(recorded, cluster.identify_by(record.binding.link))
 }
 

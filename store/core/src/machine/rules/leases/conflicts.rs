@@ -6,7 +6,6 @@
 //! is refused and is not a conflict.
 
 use super::writer::LeaseWriter;
-use crate::machine::format::{FORMAT_LEASES_FOLLOW, FORMAT_SUBSCRIBERS};
 use crate::machine::outcome::Applied;
 use crate::machine::tables::{Conflict, ConflictKind};
 use leasehold_model::identity::Identity;
@@ -48,7 +47,7 @@ pub(super) fn is_on_two_lines(
     record: &Lease,
 ) -> bool {
     let cluster = writer.cluster;
-    if cluster.format < FORMAT_SUBSCRIBERS || record.epoch == epoch {
+    if !cluster.format.keeps_subscribers_apart() || record.epoch == epoch {
         return false;
     }
 
@@ -160,7 +159,7 @@ fn is_still_offered(writer: &LeaseWriter<'_>, lease: &Lease) -> bool {
     let mut pools = writer
         .pools
         .compatible(lease.binding.link, lease.binding.kind);
-    writer.cluster.format < FORMAT_LEASES_FOLLOW || pools.any(|pool| pool.offers(lease.prefix))
+    !writer.cluster.format.leases_follow_addresses() || pools.any(|pool| pool.offers(lease.prefix))
 }
 
 fn record_conflict(

@@ -2,9 +2,6 @@
 
 use super::conflicts::{is_on_two_lines, record_two_addresses, record_two_clients};
 use super::writer::{LeaseWriter, lease_in_pool, stamp};
-use crate::machine::format::{
-    FORMAT_ENDED_PROMISES, FORMAT_LEASES_FOLLOW, FORMAT_QUARANTINE_RESUMES, FORMAT_SUBSCRIBERS,
-};
 use crate::machine::outcome::{Applied, Audience};
 use crate::machine::rules::changes::record_replacement;
 use crate::machine::rules::membership::{leases_belong_to_lines, left_at};
@@ -44,12 +41,7 @@ pub(crate) fn is_same_assignment(cluster: &Cluster, record: &Lease, update: &Lea
         .binding
         .shares_assignment(recorded, &update.binding, reported)
         || is_on_same_line(cluster, record, update);
-    is_same_client && (record.pool == update.pool || leases_follow_addresses(cluster))
-}
-
-/// Whether a lease migrates to the pool that covers its address after a configuration change.
-pub(super) fn leases_follow_addresses(cluster: &Cluster) -> bool {
-    cluster.format >= FORMAT_LEASES_FOLLOW
+    is_same_client && (record.pool == update.pool || cluster.format.leases_follow_addresses())
 }
 
 /// A lease that was adopted in format 5 lacks the first binding, so only its line connects it with the original frontend's
@@ -70,7 +62,7 @@ pub(crate) fn is_from_earlier_router(
     record: &Lease,
     update: &LeaseUpdate,
 ) -> bool {
-    if cluster.format < FORMAT_SUBSCRIBERS
+    if !cluster.format.shows_last_router()
         || update.client_last_contact >= record.client_last_contact
     {
         return false;
@@ -98,7 +90,7 @@ fn owns_range(writer: &LeaseWriter<'_>, epoch: Epoch, update: &LeaseUpdate) -> b
     };
 
     writer.pools.get(&update.pool).is_some_and(owns)
-        || leases_follow_addresses(writer.cluster)
+        || writer.cluster.format.leases_follow_addresses()
             && writer
                 .pools
                 .compatible(update.binding.link, update.binding.kind)
@@ -276,13 +268,13 @@ fn first_commit_wins() -> bool {
 
 /// Whether a promise had run out before its address's record entered its current state.
 fn had_ended_before(cluster: &Cluster, update: &LeaseUpdate, record: &Lease) -> bool {
-    cluster.format >= FORMAT_ENDED_PROMISES
+    cluster.format.ignores_ended_promises()
         && expires_at(update.valid_until, update.valid, &cluster.timing()) <= record.state_since
 }
 
 /// Whether a promise puts an address whose quarantine has ended back into it.
 fn resumes_quarantine(cluster: &Cluster, record: &Lease) -> bool {
-    record.state == LeaseState::Reset && cluster.format >= FORMAT_QUARANTINE_RESUMES
+    record.state == LeaseState::Reset && cluster.format.resumes_quarantine()
 }
 
 /// R2: the later of two times, because a late or shorter update must not hide a longer promise.
@@ -341,7 +333,9 @@ pub(crate) fn pool_of_update<'a>(
     update: &LeaseUpdate,
 ) -> Option<&'a PoolState> {
     let named = pools.get(&update.pool);
-    if !leases_follow_addresses(cluster) || named.is_some_and(|pool| pool.offers(update.prefix)) {
+    if !cluster.format.leases_follow_addresses()
+        || named.is_some_and(|pool| pool.offers(update.prefix))
+    {
         return named;
     }
 

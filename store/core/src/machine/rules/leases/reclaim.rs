@@ -5,12 +5,12 @@
 //! session's full expiry.
 
 use super::writer::{LeaseWriter, stamp};
-use crate::machine::format::{FORMAT_FREE_BOUNDED, FORMAT_SUBSCRIBERS, STEP_MAX};
+use crate::machine::format::STEP_MAX;
 use crate::machine::outcome::{Applied, Audience};
 use crate::machine::rules::deadlines::leases::{active_watermark, blocked_until, may_free};
 use crate::machine::rules::ranges::grants::replace_range;
 use crate::machine::rules::ranges::selection::RangeAllocator;
-use crate::machine::rules::registrations::{Registrar, allows_own_prefix};
+use crate::machine::rules::registrations::Registrar;
 use crate::machine::tables::{
     Activity, Cluster, LeaseTable, PoolTable, RangeTable, RegistrationTable, ReservationTable,
     SessionTable, Timer, Timers,
@@ -129,7 +129,7 @@ impl Reclaimer<'_> {
     /// Whether a timer is left over from an earlier end of this lease. It must be ignored, because a
     /// restarted replica does not have it.
     fn is_timer_stale(&self, lease: &Lease, relationship: RelationshipId) -> bool {
-        self.cluster.format >= FORMAT_SUBSCRIBERS
+        self.cluster.format.ignores_stale_timers()
             && lease.version == self.cluster.applied
             && !self
                 .leases
@@ -155,7 +155,7 @@ impl Reclaimer<'_> {
         self.activity.counters.freed += 1;
 
         // The router may have registered addresses within its prefix (RFC 9686). They must not outlive it.
-        if freed.binding.kind == IaKind::Pd && allows_own_prefix(self.cluster) {
+        if freed.binding.kind == IaKind::Pd && self.cluster.format.allows_own_prefix() {
             self.registrar().end_registrations_in(&freed, out);
         }
 
@@ -270,7 +270,7 @@ fn acked_until_when_free(lease: &Lease) -> ClusterTime {
 
 /// How many free records a pool keeps, or `None` if it keeps all.
 fn free_leases_kept(cluster: &Cluster, pool: &Pool) -> Option<u32> {
-    if cluster.format < FORMAT_FREE_BOUNDED {
+    if !cluster.format.limits_free_leases() {
         return None;
     }
     pool.free_leases_kept

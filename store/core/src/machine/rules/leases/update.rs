@@ -4,14 +4,8 @@
 
 use super::adoption::adopt;
 use super::clamp::{clamp_times, shows_fault};
-use super::promise::{
-    LeasePool, create, is_same_assignment, leases_follow_addresses, pool_of_update,
-    promise_existing,
-};
+use super::promise::{LeasePool, create, is_same_assignment, pool_of_update, promise_existing};
 use super::writer::{LeaseWriter, stamp};
-use crate::machine::format::{
-    FORMAT_CONTENDERS, FORMAT_LATE_KEYS, FORMAT_LINES, FORMAT_TIMES_BOUNDED,
-};
 use crate::machine::outcome::{Applied, Audience};
 use crate::machine::rules::deadlines::leases::{
     could_have_extended, is_released_after_terminations,
@@ -74,7 +68,7 @@ fn apply_update(
     fence(writer, epoch, update, pool, record.as_deref())?;
 
     // Each correction copies the update only if it applies, because most updates need none.
-    let bounded = if clamps_times(writer.cluster) {
+    let bounded = if writer.cluster.format.clamps_times() {
         clamp_times(
             writer.cluster,
             writer.sessions,
@@ -115,14 +109,9 @@ fn apply_update(
     }
 }
 
-/// Whether reported times are limited to what a correct frontend can send.
-fn clamps_times(cluster: &Cluster) -> bool {
-    cluster.format >= FORMAT_TIMES_BOUNDED
-}
-
 /// A copy of an update that fits the entry's format, or `None` if that format has all fields.
 fn without_newer_fields(cluster: &Cluster, update: &LeaseUpdate) -> Option<LeaseUpdate> {
-    (cluster.format < FORMAT_LINES).then(|| LeaseUpdate {
+    (!cluster.format.has_lines()).then(|| LeaseUpdate {
         extra: extra_in_format(cluster, update),
         ..update.clone()
     })
@@ -134,7 +123,7 @@ pub(crate) fn without_foreign_key(
     update: &LeaseUpdate,
     home: LeasePool,
 ) -> Option<LeaseUpdate> {
-    if update.pool == home.pool || writer.cluster.format < FORMAT_LATE_KEYS {
+    if update.pool == home.pool || !writer.cluster.format.ignores_late_keys() {
         return None;
     }
     let server = writer
@@ -155,10 +144,10 @@ pub(crate) fn without_foreign_key(
 /// An update's extra fields, without those that older nodes drop when they decode the entry.
 pub(crate) fn extra_in_format(cluster: &Cluster, update: &LeaseUpdate) -> Option<LeaseExtra> {
     let mut extra = update.extra.clone();
-    if cluster.format < FORMAT_LINES {
+    if !cluster.format.has_lines() {
         extra = LeaseExtra::with_server_interface(LeaseExtra::with_first_binding(extra, 0), "");
     }
-    if cluster.format < FORMAT_CONTENDERS {
+    if !cluster.format.records_contenders() {
         extra = LeaseExtra::with_interface(extra, 0);
     }
     extra
@@ -180,7 +169,8 @@ fn fence(
     // pool's, does not bound this session's promises.
     let assignment = record.filter(|record| {
         is_same_assignment(writer.cluster, record, update)
-            && (!leases_follow_addresses(writer.cluster) || could_have_extended(session, record))
+            && (!writer.cluster.format.leases_follow_addresses()
+                || could_have_extended(session, record))
     });
 
     // Ignore `acked_until` if the frontend was removed from the configuration, or the session could keep raising

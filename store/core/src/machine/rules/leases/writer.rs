@@ -1,6 +1,5 @@
 //! Stores and expires leases. Every changed record goes through [`LeaseWriter::put`], which schedules its timer.
 
-use crate::machine::format::FORMAT_FREE_BOUNDED;
 use crate::machine::outcome::{Applied, Audience};
 use crate::machine::rules::changes::record_lease_change;
 use crate::machine::rules::deadlines::leases::{end_time, free_deadline};
@@ -181,7 +180,7 @@ impl LeaseWriter<'_> {
 fn free_max(cluster: &Cluster, link: LinkId) -> u64 {
     let link = cluster.network.as_ref().and_then(|n| n.link(link));
     let max = link.map_or(u32::MAX, |l| l.limits.leases_per_link);
-    if max == u32::MAX || cluster.format < FORMAT_FREE_BOUNDED {
+    if max == u32::MAX || !cluster.format.limits_free_leases() {
         u64::MAX
     } else {
         u64::from(max)

@@ -4,7 +4,6 @@
 //! [`STEP_MAX`](crate::machine::STEP_MAX) changes here.
 
 use super::successors::{ActivePools, active_pools, migrate_lease, successor_of};
-use crate::machine::format::{FORMAT_GRADUAL_RELEASE, FORMAT_RANDOM_RANGES};
 use crate::machine::outcome::Applied;
 use crate::machine::rules::leases::reclaim::Reclaimer;
 use crate::machine::rules::ranges::ownership::{Reported, free_range};
@@ -59,16 +58,11 @@ pub(crate) fn settle_pools(
     let mut active = None;
     for id in pools {
         settle_pool(reclaimer, id, &mut active, budget, out);
-        if *budget == 0 && stops_without_budget(reclaimer.cluster) {
+        if *budget == 0 && reclaimer.cluster.format.stops_without_budget() {
             break;
         }
     }
     reclaimer.pools.len() < before
-}
-
-/// Older formats visit the remaining pools even after the budget is used up.
-fn stops_without_budget(cluster: &Cluster) -> bool {
-    cluster.format >= FORMAT_GRADUAL_RELEASE
 }
 
 fn settle_pool(
@@ -296,7 +290,7 @@ fn shrink_extent(
 
 /// Whether a range past index `last` still has a record. `next_fresh_index` does not cover ranges chosen at random.
 fn has_random_range_past(cluster: &Cluster, ranges: &RangeTable, id: PoolId, last: u64) -> bool {
-    cluster.format >= FORMAT_RANDOM_RANGES
+    cluster.format.has_random_ranges()
         && ranges
             .of_pool(id)
             .skipped

@@ -10,7 +10,6 @@
 
 use super::reshape::{is_unchanged, reshape, retire, same_generation};
 use super::successors::prepare_successors;
-use crate::machine::format::{FORMAT_LEASES_FOLLOW, FORMAT_SHORT_DUIDS, FORMAT_STABLE_IDS};
 use crate::machine::outcome::{Applied, NetworkRefusal, invalid};
 use crate::machine::rules::ranges::granted_before::refresh_former_grants;
 use crate::machine::tables::{Cluster, LeaseTable, PoolState, PoolTable, RangeTable, SessionTable};
@@ -120,7 +119,7 @@ pub(crate) fn number_pools(
             .push(state);
     }
 
-    let is_by_addresses = identifies_pools_by_addresses(cluster);
+    let is_by_addresses = cluster.format.identifies_pools_by_addresses();
     let mut kept: Vec<Option<u32>> = Vec::with_capacity(numbered.pools.len());
     for pool in &numbered.pools {
         let at_first = by_first
@@ -144,25 +143,10 @@ pub(crate) fn number_pools(
     numbered.with_pool_ids(&ids).map_err(invalid)
 }
 
-/// An active pool is identified by its addresses, which no other active pool can share. Older formats need its name.
-fn identifies_pools_by_addresses(cluster: &Cluster) -> bool {
-    cluster.format >= FORMAT_LEASES_FOLLOW
-}
-
-/// Whether links and relationships get their former ids when they are added again.
-fn has_stable_ids(cluster: &Cluster) -> bool {
-    cluster.format >= FORMAT_STABLE_IDS
-}
-
-/// Older formats generate server DUIDs of the UUID type.
-fn has_short_duids(cluster: &Cluster) -> bool {
-    cluster.format >= FORMAT_SHORT_DUIDS
-}
-
 /// The ids of links that have retired pools, by name. A removed link keeps its id while any of them remains.
 fn former_links<'p>(cluster: &Cluster, pools: &'p PoolTable) -> BTreeMap<&'p str, u32> {
     let mut ids = BTreeMap::new();
-    if has_stable_ids(cluster) {
+    if cluster.format.has_stable_ids() {
         for state in pools.values().filter(|state| state.retired.is_some()) {
             let id = ids.entry(state.wire.link.as_str()).or_default();
             *id = state.pool.link.0.max(*id);
@@ -207,7 +191,7 @@ fn new_duid(cluster: &Cluster, relationship: u32) -> Duid {
         .map(|c| c.server_duid_seed)
         .unwrap_or_default();
 
-    if has_short_duids(cluster) {
+    if cluster.format.has_short_duids() {
         let [a, b, c, d, e, f, ..] = uuid;
         let [g, h, i, j] = (u32::from_be_bytes([c, d, e, f]) ^ relationship).to_be_bytes();
         return Duid::from_ethernet([(a & 0xfc) | 0x02, b, g, h, i, j]);
@@ -249,7 +233,7 @@ pub(crate) fn update_members(cluster: &Cluster, sessions: &mut SessionTable, net
         let mut members = sessions.relationships.get(&id).cloned().unwrap_or_default();
 
         // Remember a removed relationship's server DUID, so that its clients can renew if it is added again.
-        if has_stable_ids(cluster) {
+        if cluster.format.has_stable_ids() {
             let old = cluster
                 .network
                 .as_ref()

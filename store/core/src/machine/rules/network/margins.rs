@@ -3,7 +3,6 @@
 //! An increase applies immediately. A decrease applies once every Reply sent under the larger value has run out
 //! (docs/design/safety.md#lowering-timing-settings).
 
-use crate::machine::format::FORMAT_BOUNDED_WAITS;
 use crate::machine::rules::deadlines::fixed::max_fixed_expiry_from_now;
 use crate::machine::tables::{
     Cluster, LeaseTable, Margins, PendingDecrease, PoolTable, ReservationTable, SessionTable,
@@ -24,7 +23,7 @@ pub(crate) fn lower_margins(
     let Some(configured) = cluster.network.as_ref().map(|network| network.timing) else {
         return false;
     };
-    if configured == cluster.timing() || !can_lower_margins(cluster) || cluster.restoring {
+    if configured == cluster.timing() || !cluster.format.can_lower_margins() || cluster.restoring {
         return false;
     }
 
@@ -58,11 +57,6 @@ pub(crate) fn lower_margins(
         };
         true
     }
-}
-
-/// Older formats keep the largest margins forever.
-fn can_lower_margins(cluster: &Cluster) -> bool {
-    cluster.format >= FORMAT_BOUNDED_WAITS
 }
 
 /// When all sessions fully expire if they receive nothing further, and hence no extensions or acknowledgements.

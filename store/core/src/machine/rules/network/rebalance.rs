@@ -5,7 +5,6 @@
 //! renewal is lost. A step runs when a configuration is applied, when draining starts or stops, and when the leader
 //! finds that one is pending.
 
-use crate::machine::format::FORMAT_LEASES_FOLLOW;
 use crate::machine::rules::deadlines::sessions::may_extend;
 use crate::machine::tables::{Cluster, PoolTable, SessionTable};
 use leasehold_model::network::auto;
@@ -33,7 +32,7 @@ pub(crate) fn expand_valid(
 
 /// How pools are divided into shards in the cluster's format.
 fn shard_division(cluster: &Cluster) -> auto::Division {
-    if cluster.format >= FORMAT_LEASES_FOLLOW {
+    if cluster.format.shards_evenly() {
         auto::Division::Even
     } else {
         auto::Division::PowersOfTwo

@@ -13,7 +13,6 @@
 //!
 //! Shrinking or removing a pool counts the affected records in one step, whose duration grows with their number.
 
-use crate::machine::format::{FORMAT_LEASES_FOLLOW, FORMAT_POOL_WAITS, FORMAT_TIMES_BOUNDED};
 use crate::machine::outcome::Applied;
 use crate::machine::rules::ranges::granted_before::{record_former_grants, was_granted_before};
 use crate::machine::rules::ranges::selection::held_by_others;
@@ -46,7 +45,7 @@ pub(super) fn same_generation(
     if old.retired.is_some() {
         // A new generation inherits the leases (`successors`). Frontends must relearn what others have done with
         // them.
-        if !revives_retired_pools(cluster) {
+        if cluster.format.identifies_pools_by_addresses() {
             return false;
         }
         let is_whole = old.offered_last_slot == old.pool.geometry.last_slot();
@@ -64,24 +63,9 @@ pub(super) fn same_generation(
         && regrown_part_is_clear(pools, ranges, leases, old, &new.geometry)
 }
 
-/// Only older formats bring a retired pool back into use.
-fn revives_retired_pools(cluster: &Cluster) -> bool {
-    cluster.format < FORMAT_LEASES_FOLLOW
-}
-
-/// Whether pools record which of their limits the sessions have acknowledged.
-fn tracks_acked_limits(cluster: &Cluster) -> bool {
-    cluster.format >= FORMAT_LEASES_FOLLOW
-}
-
-/// Older row formats do not store a pool's longest lifetime, so it is derived from the configuration.
-fn stores_longest_lifetime(cluster: &Cluster) -> bool {
-    cluster.format >= FORMAT_TIMES_BOUNDED
-}
-
 /// Whether a lost cluster's promises in these addresses stop a range from growing. Older formats do not check.
 fn is_held_by_old_cluster(cluster: &Cluster, first: u128, last: u128) -> bool {
-    cluster.format >= FORMAT_POOL_WAITS && cluster.old_promises_may_hold_in((first, last))
+    cluster.format.has_pool_waits() && cluster.old_promises_may_hold_in((first, last))
 }
 
 /// Revives a retired pool. Other pools may hold its addresses by now, so each range is rechecked before it is
@@ -199,7 +183,8 @@ pub(super) fn is_unchanged(
     wire: &v1::Pool,
 ) -> bool {
     // Older formats reset the pool's limits with each configuration.
-    let keeps_limits = tracks_acked_limits(cluster) && stores_longest_lifetime(cluster);
+    let keeps_limits =
+        cluster.format.tracks_acked_limits() && cluster.format.stores_longest_lifetime();
 
     keeps_limits
         && state.unacked.is_some()
@@ -221,7 +206,7 @@ pub(super) fn reshape(
     let at = cluster.applied;
     revive(pools, ranges, leases, pool.id);
     let all_acked = all_acked_limits(sessions, pools, pool.id);
-    let tracks_acks = tracks_acked_limits(cluster);
+    let tracks_acks = cluster.format.tracks_acked_limits();
 
     let Some(state) = pools.get_mut(pool.id) else {
         out.record_violation("a configured pool is missing");
@@ -256,7 +241,7 @@ pub(super) fn reshape(
 
     state.pool = Arc::new(stored);
     *state.wire = stored_wire;
-    let earlier_max = if stores_longest_lifetime(cluster) {
+    let earlier_max = if cluster.format.stores_longest_lifetime() {
         state.valid_max
     } else {
         Lifetime::ZERO

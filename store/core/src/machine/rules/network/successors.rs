@@ -7,7 +7,6 @@
 //!
 //! Ranges do not migrate. The successor's ranges are granted once the old ones have no owner (`ranges/selection`).
 
-use crate::machine::format::FORMAT_LEASES_FOLLOW;
 use crate::machine::outcome::{Applied, Audience};
 use crate::machine::rules::leases::writer::{LeaseWriter, lease_in_pool};
 use crate::machine::tables::{Cluster, PoolState, PoolTable, SessionTable};
@@ -21,13 +20,8 @@ use std::sync::Arc;
 #[derive(Default)]
 pub(super) struct ActivePools(BTreeMap<u128, PoolId>);
 
-/// Older formats leave leases in the pool that assigned them.
-fn migrates_leases(cluster: &Cluster) -> bool {
-    cluster.format >= FORMAT_LEASES_FOLLOW
-}
-
 pub(super) fn active_pools(cluster: &Cluster, pools: &PoolTable) -> ActivePools {
-    if !migrates_leases(cluster) {
+    if !cluster.format.leases_follow_addresses() {
         return ActivePools::default();
     }
 

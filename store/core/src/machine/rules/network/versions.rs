@@ -3,7 +3,6 @@
 //!
 //! Automatic changes (`rebalance`) also increment the version, but are not retained.
 
-use crate::machine::format::FORMAT_VERSIONS_KEPT;
 use crate::machine::outcome::{NetworkRefusal, Outcome};
 use crate::machine::tables::{Cluster, RowKey};
 use leasehold_model::network::{Network, fill_implicit_defaults};
@@ -144,7 +143,7 @@ pub(crate) fn save_version(
     network: &mut v1::Network,
     about: v1::VersionNote,
 ) {
-    if !keeps_versions(cluster) {
+    if !cluster.format.keeps_versions() {
         return;
     }
     let Some(active) = &cluster.network else {
@@ -170,10 +169,6 @@ pub(crate) fn save_version(
         };
         bytes -= cluster.versions.remove(&oldest).map_or(0, |row| len(&row));
     }
-}
-
-fn keeps_versions(cluster: &Cluster) -> bool {
-    cluster.format >= FORMAT_VERSIONS_KEPT
 }
 
 fn source_len(row: &v1::VersionRow) -> usize {

@@ -4,7 +4,6 @@
 //! whichever pool granted them.
 
 use super::selection::slots_between;
-use crate::machine::format::FORMAT_LEASES_FOLLOW;
 use crate::machine::tables::{Cluster, PoolState, PoolTable, RangeTable, RangeUse, SessionTable};
 use leasehold_model::pool::Geometry;
 use leasehold_proto::types::{Epoch, FrontendId, RangeId};
@@ -38,11 +37,6 @@ pub(super) fn closed_by(
     closed
 }
 
-/// In the first format, only a pool's own ranges count, even those past a truncated end.
-fn counts_by_address(cluster: &Cluster) -> bool {
-    cluster.format >= FORMAT_LEASES_FOLLOW
-}
-
 /// The number of closed ranges per owner among a pool's offered addresses, in units of this pool's ranges.
 /// Includes ranges of former pools.
 pub(super) fn closed_in<'m>(
@@ -51,7 +45,7 @@ pub(super) fn closed_in<'m>(
     ranges: &'m RangeTable,
     pool: &'m PoolState,
 ) -> impl Iterator<Item = (Epoch, u64)> + 'm {
-    let by_address = counts_by_address(cluster);
+    let by_address = cluster.format.counts_by_address();
     let former = by_address.then(|| pools.former_pools(pool));
     let sources = std::iter::once(pool).chain(former.into_iter().flatten());
     let all = sources.flat_map(|source| {

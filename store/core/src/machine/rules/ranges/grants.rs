@@ -12,7 +12,6 @@ use super::on_hold::{grant_during_wait, held_until};
 use super::ownership::{emit_range, grant_range, release_ranges_of};
 use super::random::has_random_ranges;
 use super::selection::{GRANT_MAX, RangeAllocator, RangeSearch, has_grantable_ranges};
-use crate::machine::format::{FORMAT_JOURNAL, FORMAT_RANGES_CHOSEN, FORMAT_RECOVERY};
 use crate::machine::outcome::{Applied, Audience};
 use crate::machine::rules::deadlines::sessions::may_extend;
 use crate::machine::tables::{
@@ -189,13 +188,13 @@ fn grant(
 
 /// Whether a session wants the ranges only as a reserve.
 fn is_for_reserve(cluster: &Cluster, request: RangeRequest) -> bool {
-    request.is_spare && cluster.format >= FORMAT_RANGES_CHOSEN
+    request.is_spare && cluster.format.has_range_choices()
 }
 
 /// The specific range that a session wants, if any.
 fn requested_range(cluster: &Cluster, request: RangeRequest) -> Option<RangeId> {
     let index = request.index?;
-    (cluster.format >= FORMAT_RANGES_CHOSEN).then_some(RangeId {
+    cluster.format.has_range_choices().then_some(RangeId {
         pool: request.pool,
         index,
     })
@@ -203,13 +202,7 @@ fn requested_range(cluster: &Cluster, request: RangeRequest) -> Option<RangeId> 
 
 /// Whether a waiting pool can grant only the ranges that a handover has proved free.
 fn has_only_proven_ranges(cluster: &Cluster, pool: &PoolState) -> bool {
-    cluster.format >= FORMAT_RECOVERY && pool.ahead_next == 0
-}
-
-/// Whether a partner is asked to return as many ranges as are needed, as often as they are needed.
-/// In the first format, it is asked at most to even out the difference, once per backoff.
-fn returns_follow_demand(cluster: &Cluster) -> bool {
-    cluster.format >= FORMAT_RANGES_CHOSEN
+    cluster.format.uses_survivors() && pool.ahead_next == 0
 }
 
 /// Ends the return request that was made for a session, which has now been granted ranges.
@@ -222,7 +215,7 @@ fn finish_return_request(allocator: &mut RangeAllocator<'_>, id: PoolId, epoch: 
     }
 
     // The partner returned ranges and may have more, so reset the backoff.
-    let requested_at = if returns_follow_demand(allocator.cluster) {
+    let requested_at = if allocator.cluster.format.returns_follow_demand() {
         ClusterTime::ZERO
     } else {
         pool.return_requested_at
@@ -315,7 +308,7 @@ fn is_partner(sessions: &SessionTable, pool: &PoolState, frontend: &FrontendId) 
 /// R6: whether this many closed ranges limit further grants. A few do not, such as the working set
 /// that a power cut closes.
 fn limits_grants(cluster: &Cluster, pool: &PoolState, closed: u64) -> bool {
-    if cluster.format >= FORMAT_JOURNAL {
+    if cluster.format.has_journals() {
         pool.pool.geometry.is_largely_closed(closed)
     } else {
         closed > 0
@@ -361,7 +354,7 @@ fn remaining_share(
 /// How many ranges a crash-looping frontend may have, open and closed ones together.
 fn share_limit(cluster: &Cluster, pool: &PoolState, largest_crash: u64) -> u64 {
     let half = pool.last_offered_index().div_ceil(2);
-    if cluster.format < FORMAT_RANGES_CHOSEN {
+    if !cluster.format.has_range_choices() {
         return half;
     }
 
@@ -445,7 +438,7 @@ fn request_return(
     // A pending request is not repeated. But a session that was asked to return ranges and requests
     // some instead has none to spare, while its partner may.
     let is_pending = was_requested && elapsed < RETURN_TIMEOUT;
-    let follows_demand = returns_follow_demand(allocator.cluster);
+    let follows_demand = allocator.cluster.format.returns_follow_demand();
     let is_target = follows_demand && ![epoch, Epoch::NONE].contains(&pool.return_requested_for);
     if is_pending && !is_target {
         return;

@@ -6,7 +6,6 @@ use super::ahead::pick_ahead;
 use super::ownership::grant_range;
 use super::random::has_random_ranges;
 use super::selection::{GRANT_MAX, RangeAllocator, RangeSearch, held_by_others};
-use crate::machine::format::FORMAT_RECOVERY;
 use crate::machine::outcome::Applied;
 use crate::machine::tables::{Cluster, Hold, PoolState, RangeState, RangeTable, RangeUse};
 use leasehold_model::session::{RangeRequest, Span};
@@ -153,7 +152,7 @@ fn pick_during_wait(
 /// The old cluster's ranges are not freed until its promises run out, so a free range was proven, or
 /// granted ahead and returned.
 fn may_use_free_ranges(allocator: &RangeAllocator<'_>, pool: PoolId) -> bool {
-    allocator.cluster.format >= FORMAT_RECOVERY
+    allocator.cluster.format.uses_survivors()
         || allocator
             .pools
             .get(&pool)

@@ -3,7 +3,6 @@
 //! A new address is then as unlikely as a SLAAC address to be one that the store has lost, so these pools need not
 //! wait after a restore. Positions depend on the entropy of the log entry, so no copy of the state predicts them.
 
-use crate::machine::format::FORMAT_RANDOM_RANGES;
 use crate::machine::tables::{Cluster, PoolState};
 use leasehold_model::network::auto::configured_name;
 use leasehold_proto::sabotage::{Mechanism, is_off};
@@ -28,7 +27,7 @@ pub(super) fn is_very_large(cluster: &Cluster, state: &PoolState) -> bool {
         _ => 1,
     };
 
-    cluster.format >= FORMAT_RANDOM_RANGES
+    cluster.format.has_random_ranges()
         && state.pool.kind == IaKind::Na
         && state.offered_last_slot >= VERY_LARGE_SLOTS / u64::from(shards) - 1
 }

@@ -4,7 +4,6 @@
 //! They are therefore sorted, and each item is taken from the newest copy that has reached its position.
 
 use super::handover::{credited, is_certain};
-use crate::machine::format::FORMAT_SUBSCRIBERS;
 use crate::machine::outcome::Applied;
 use crate::machine::rules::changes::record_lease_change;
 use crate::machine::rules::hosts::edit::{put_host, remove_hosts};
@@ -303,7 +302,7 @@ impl HostMerge<'_> {
 
 /// Restricts a reservation to the line that its handed-over copy names, if any.
 fn copy_holder(cluster: &Cluster, record: &mut ReservationRecord, old: &Reservation) {
-    if cluster.format < FORMAT_SUBSCRIBERS {
+    if !cluster.format.keeps_subscribers_apart() {
         return;
     }
 

@@ -1,9 +1,6 @@
 //! Records leases that frontends hand over after a restore (`handover`).
 
 use super::handover::{credited, is_certain};
-use crate::machine::format::{
-    FORMAT_HANDOVER_KEEPS_ACKS, FORMAT_HANDOVER_RESPECTS_GRANTS, FORMAT_SUBSCRIBERS,
-};
 use crate::machine::outcome::{Applied, Audience};
 use crate::machine::rules::leases::conflicts::record_two_clients;
 use crate::machine::rules::leases::promise::{
@@ -118,7 +115,7 @@ fn rival_of(writer: &LeaseWriter<'_>, update: &LeaseUpdate) -> Option<Arc<Lease>
     let known = writer.leases.get(&update.prefix)?;
 
     let is_same_line =
-        cluster.format >= FORMAT_SUBSCRIBERS && is_same_assignment(cluster, &known, update);
+        cluster.format.keeps_subscribers_apart() && is_same_assignment(cluster, &known, update);
     let is_rival = known.binding != update.binding
         && !is_same_line
         && known.state == LeaseState::Active
@@ -167,7 +164,7 @@ fn may_be_reassigned(writer: &LeaseWriter<'_>, pool: &Pool, prefix: Prefix) -> b
         .get(&prefix)
         .is_none_or(|lease| lease.state == LeaseState::Free);
 
-    writer.cluster.format >= FORMAT_HANDOVER_RESPECTS_GRANTS && has_owner && is_vacant
+    writer.cluster.format.handover_respects_grants() && has_owner && is_vacant
 }
 
 /// Returns whether a record now blocks the lease's address. `is_news` means that it is newer than the restored rows.
@@ -234,7 +231,7 @@ fn keep_known_times(cluster: &Cluster, lease: &mut Lease, known: &Lease) {
 /// R3: whether another frontend may be confirming a lease, with a promise that relies on the
 /// recorded `acked_until`.
 fn may_be_renewed(cluster: &Cluster, known: &Lease) -> bool {
-    cluster.format >= FORMAT_HANDOVER_KEEPS_ACKS && known.confirmation.awaits_renewal()
+    cluster.format.handover_keeps_acks() && known.confirmation.awaits_renewal()
 }
 
 /// Whether an overlapping record must not be freed to make room for a handed-over lease.

@@ -3,7 +3,6 @@
 //! The wait starts from what the rows show, and grows with each piece of evidence of longer promises. `holds`
 //! shortens it for individual pools.
 
-use crate::machine::format::FORMAT_POOL_WAITS;
 use crate::machine::rules::deadlines::fixed::max_fixed_expiry_from_now;
 use crate::machine::rules::time_shift::TimeShift;
 use crate::machine::tables::{
@@ -117,7 +116,7 @@ pub(super) fn extend(cluster: &mut Cluster, until: ClusterTime) {
 /// Whether sessions may use other limits in a pool than the network shows. A successor cannot tell
 /// which pool a lead belongs to, so limits that the network shows are left out of it.
 fn has_unseen_limits(cluster: &Cluster, state: &PoolState) -> bool {
-    cluster.format < FORMAT_POOL_WAITS
+    !cluster.format.has_pool_waits()
         || state.is_unsettled()
         || state.worst_case_limits() != PromiseLimits::of(&state.pool)
 }

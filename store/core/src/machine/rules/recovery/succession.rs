@@ -1,7 +1,6 @@
 //! Determines from the restored rows which cluster was lost, and whose handover to wait for.
 
 use crate::machine::error::InvalidRow;
-use crate::machine::format::{FORMAT_HANDOVER, FORMAT_RECOVERY};
 use crate::machine::tables::{
     AsOf, Cluster, DataLoss, NetworkEvidence, OldFrontend, PoolTable, RangeTable, RangeUse, RowKey,
     Session, SessionTable, WaitEnd,
@@ -14,19 +13,9 @@ use prost::Message;
 /// Below every real epoch, so that whichever session a frontend has is new enough.
 pub(super) const ANY_SESSION: Epoch = Epoch(1);
 
-/// Whether frontends hand their state over to a restored cluster.
-fn has_handover(cluster: &Cluster) -> bool {
-    cluster.format >= FORMAT_HANDOVER
-}
-
-/// Whether a restored cluster records which clusters it replaces (R11).
-fn tracks_predecessors(cluster: &Cluster) -> bool {
-    cluster.format >= FORMAT_RECOVERY
-}
-
 /// Processes the exported cluster row, before its identity and log index are cleared.
 pub(crate) fn record_old_cluster(cluster: &mut Cluster) {
-    if tracks_predecessors(cluster) {
+    if cluster.format.tracks_predecessors() {
         cluster.old_frontends.succession.predecessors = vec![cluster.id()];
         cluster.old_frontends.succession.rows = cluster.applied.into();
         cluster.touch(RowKey::Handover);
@@ -35,7 +24,7 @@ pub(crate) fn record_old_cluster(cluster: &mut Cluster) {
 
 /// Processes the exported state of an earlier handover.
 pub(crate) fn record_old_predecessors(cluster: &mut Cluster, row: &[u8]) -> Result<(), InvalidRow> {
-    if tracks_predecessors(cluster) {
+    if cluster.format.tracks_predecessors() {
         let row = v1::HandoverRow::decode(row)?;
         let earlier = row.succession.unwrap_or_default().predecessors;
         cluster
@@ -54,7 +43,7 @@ pub(crate) fn record_old_session(
     epoch: Epoch,
     row: &[u8],
 ) -> Result<(), InvalidRow> {
-    if has_handover(cluster) {
+    if cluster.format.has_handover() {
         let session = Session::from_row(&v1::SessionRow::decode(row)?)?;
         if !session.is_terminated() && !session.closed {
             cluster
@@ -88,7 +77,7 @@ pub(crate) fn record_old_range(
         _ => false,
     };
 
-    if is_closed && has_handover(cluster) {
+    if is_closed && cluster.format.has_handover() {
         close_old_range(cluster, pools, range);
     }
 }
@@ -120,7 +109,7 @@ pub(crate) fn await_old_frontends(
     let (Some(network), Some(identity)) = (&cluster.network, &cluster.identity) else {
         return;
     };
-    if !has_handover(cluster) {
+    if !cluster.format.has_handover() {
         return;
     }
 
@@ -129,7 +118,7 @@ pub(crate) fn await_old_frontends(
         sessions.epoch_counter + 1,
     );
     // A session that the rows show as ended may still be running, and reports whether it was superseded.
-    let later = if is_same_network || !tracks_predecessors(cluster) {
+    let later = if is_same_network || !cluster.format.tracks_predecessors() {
         later
     } else {
         ANY_SESSION

@@ -5,7 +5,7 @@
 
 use super::leases::end_if_freed;
 use crate::machine::command::Vouch;
-use crate::machine::format::{FORMAT_RECOVERY, STEP_MAX};
+use crate::machine::format::STEP_MAX;
 use crate::machine::outcome::Applied;
 use crate::machine::rules::leases::conflicts::record_dispute;
 use crate::machine::rules::leases::writer::LeaseWriter;
@@ -50,7 +50,7 @@ fn changes_only_with_host(record: &ReservationRecord) -> bool {
 
 /// Whether a restore leaves records unconfirmed.
 fn needs_confirmations(cluster: &Cluster) -> bool {
-    cluster.format >= FORMAT_RECOVERY && cluster.old_promises_may_hold()
+    cluster.format.uses_survivors() && cluster.old_promises_may_hold()
 }
 
 /// Always true, except in a sabotage test.

@@ -3,7 +3,6 @@
 //! While a session can receive acknowledgements, every renewal in the cluster postpones its full expiry and deletion.
 //! The session manager refuses an evicted session, so it receives no more.
 
-use crate::machine::format::FORMAT_BOUNDED_WAITS;
 use crate::machine::rules::deadlines::sessions::full_expiry;
 use crate::machine::rules::membership::pools_of;
 use crate::machine::tables::{Cluster, LeaseTable, PoolTable, Session, SessionTable};
@@ -24,7 +23,7 @@ pub(super) fn eviction_time(
 ) -> ClusterTime {
     let may_read =
         session.superseded_by.is_some() && !session.closed && session.knows_until.is_none();
-    if !may_read || cluster.format < FORMAT_BOUNDED_WAITS {
+    if !may_read || !cluster.format.evicts_sessions() {
         return ClusterTime::NEVER;
     }
 

@@ -1,7 +1,6 @@
 //! Reclaims the ranges of a frontend that has left a relationship, then ends its membership.
 
 use super::lifecycle::SessionWriter;
-use crate::machine::format::FORMAT_MEMBERSHIP;
 use crate::machine::outcome::Applied;
 use crate::machine::rules::deadlines::sessions::is_fully_expired_in;
 use crate::machine::rules::ranges::ownership::{Reported, free_range};
@@ -16,7 +15,7 @@ fn forget_partner(
     relationship: RelationshipId,
     frontend: &FrontendId,
 ) -> bool {
-    if writer.cluster.format < FORMAT_MEMBERSHIP {
+    if !writer.cluster.format.stops_removed_frontends() {
         return true;
     }
 

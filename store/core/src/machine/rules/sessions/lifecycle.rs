@@ -118,9 +118,6 @@ impl SessionWriter<'_> {
     }
 
     /// Moves ended leases that only terminated sessions still block to the timer-driven queue.
-    ///
-    /// Runs before `run_due`, so that a replica rebuilt from rows acts at the same log index as one that never
-    /// restarted. Runs again before freeing, because `run_due` may end more leases or delete a blocking session.
     pub(crate) fn defer_blocked_leases(&mut self) {
         for relationship in self.leases.queues.relationships() {
             let watermark = active_watermark(self.cluster, self.sessions, relationship);

@@ -3,7 +3,6 @@
 
 use super::lifecycle::SessionWriter;
 use super::predecessor::apply_working_set;
-use crate::machine::format::{FORMAT_BOUNDED_WAITS, FORMAT_JOURNAL};
 use crate::machine::outcome::{Applied, Audience, Outcome};
 use crate::machine::tables::{Cluster, Session};
 use leasehold_model::session::{HostProof, StoreEvent, WorkingSet};
@@ -53,7 +52,7 @@ pub(crate) fn open(
 
 /// `None` in formats without working sets, whose sessions therefore never have one accepted (R12).
 fn first_working_set_version(cluster: &Cluster) -> Option<u64> {
-    (cluster.format >= FORMAT_JOURNAL).then_some(0)
+    cluster.format.has_journals().then_some(0)
 }
 
 fn supersede(writer: &mut SessionWriter<'_>, old: Epoch, by: Epoch, out: &mut Applied) {
@@ -97,23 +96,12 @@ fn mark_terminated(writer: &mut SessionWriter<'_>, epoch: Epoch) {
     let cluster = writer.cluster;
     if let Some(session) = writer.sessions.get_mut(epoch) {
         session.proven_terminated = Some(cluster.time);
-        if limits_known_acks(cluster) && session.knows_until.is_none() {
+        if cluster.format.limits_known_acks() && session.knows_until.is_none() {
             session.knows_until = Some(writer.leases.acked_until_max());
         }
-        if records_proof_index(cluster) {
+        if cluster.format.has_journals() {
             session.terminated_index = cluster.applied;
         }
     }
     writer.on_deadline_change(epoch);
-}
-
-/// Whether leases stop waiting for a terminated process on account of later acknowledgements, which
-/// it cannot have seen.
-fn limits_known_acks(cluster: &Cluster) -> bool {
-    cluster.format >= FORMAT_BOUNDED_WAITS
-}
-
-/// Whether the log index of a proof is kept, so that a later Release can override the session (R12).
-fn records_proof_index(cluster: &Cluster) -> bool {
-    cluster.format >= FORMAT_JOURNAL
 }

@@ -2,7 +2,6 @@
 
 use super::lifecycle::SessionWriter;
 use crate::machine::command::JournalOffer;
-use crate::machine::format::{FORMAT_JOURNAL, FORMAT_PARTIAL_JOURNALS};
 use crate::machine::outcome::Applied;
 use crate::machine::tables::{Cluster, Session, SessionTable};
 use leasehold_model::session::{FileAuthor, HostProof, JournalSummary, WorkingSet};
@@ -21,7 +20,7 @@ fn session_of<'a>(
     let is_author = author.cluster == cluster.id()
         && session.frontend == *frontend
         && session.host == Some(author.host);
-    (is_author && !session.closed && cluster.format >= FORMAT_JOURNAL).then_some(session)
+    (is_author && !session.closed && cluster.format.has_journals()).then_some(session)
 }
 
 /// The batch to apply next from a journal. `None` if the journal is refused, or its session is closed.
@@ -35,7 +34,7 @@ pub(crate) fn next_journal_batch(
 
     let next = session.applied_sequence.next();
     let has_next = match journal.partial_until {
-        Some(last) => accepts_partial_journals(cluster) && next <= last,
+        Some(last) => cluster.format.accepts_partial_journals() && next <= last,
         None => journal.is_final(&offer.host),
     };
     (continues_session(journal, session) && has_next).then_some(next)
@@ -47,11 +46,6 @@ fn continues_session(journal: &JournalSummary, session: &Session) -> bool {
     session.journal_accepted
         || journal.continues(session.applied_sequence, session.applied_nonce)
         || is_off(Mechanism::JournalPosition)
-}
-
-/// Whether a journal that may have lost its last writes can still add its leases.
-fn accepts_partial_journals(cluster: &Cluster) -> bool {
-    cluster.format >= FORMAT_PARTIAL_JOURNALS
 }
 
 /// Whether a working set is new enough. An outdated one may omit a range with unreported leases.

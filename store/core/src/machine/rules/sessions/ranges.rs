@@ -4,7 +4,7 @@
 //! range keeps its owner, and so is granted to nobody else.
 
 use super::lifecycle::SessionWriter;
-use crate::machine::format::{FORMAT_GRADUAL_RELEASE, STEP_MAX};
+use crate::machine::format::STEP_MAX;
 use crate::machine::outcome::Applied;
 use crate::machine::rules::deadlines::sessions::is_fully_expired;
 use crate::machine::rules::ranges::ownership::{
@@ -25,14 +25,9 @@ pub(crate) fn has_ranges_to_withdraw(ranges: &RangeTable, epoch: Epoch, session:
 }
 
 impl SessionWriter<'_> {
-    /// Whether a session's ranges are withdrawn over several log entries.
-    fn withdraws_gradually(&self) -> bool {
-        self.cluster.format >= FORMAT_GRADUAL_RELEASE
-    }
-
     /// How many ranges one step handles.
     pub(super) fn range_step(&self) -> usize {
-        if self.withdraws_gradually() {
+        if self.cluster.format.withdraws_gradually() {
             STEP_MAX
         } else {
             usize::MAX
@@ -72,7 +67,7 @@ impl SessionWriter<'_> {
 
     /// Continues where earlier calls of [`Self::withdraw_ranges`] reached their limit.
     pub(crate) fn withdraw_remaining_ranges(&mut self, budget: &mut usize, out: &mut Applied) {
-        if !self.withdraws_gradually() {
+        if !self.cluster.format.withdraws_gradually() {
             return;
         }
 

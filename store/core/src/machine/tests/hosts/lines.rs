@@ -2,7 +2,6 @@
 
 use super::{INSIDE, OUTSIDE, duid, host, port};
 use crate::machine::Command;
-use crate::machine::format::FORMAT_SUBSCRIBERS;
 use crate::machine::tests::fixture::{Fixture, address, network};
 use leasehold_model::host::Access::{Nobody, Only, Open};
 use leasehold_proto::lease::UpdateKind::{Adopt, Promise, Release};
@@ -266,10 +265,7 @@ fn a_promise_to_another_line_conflicts_only_with_an_unseen_active_lease() {
     assert_eq!(conflicts_after(|fx, _, b| drop(fx.acknowledge(b))), 0);
     assert_eq!(conflicts_after(|fx, _, b| FIRST.report(fx, b, Promise)), 0);
     assert_eq!(conflicts_after(|fx, a, _| FIRST.report(fx, a, Release)), 0);
-    assert_eq!(
-        conflicts_after(|fx, _, _| fx.format = FORMAT_SUBSCRIBERS - 1),
-        0
-    );
+    assert_eq!(conflicts_after(|fx, _, _| fx.format = 5), 0);
 }
 
 // Covers R8.
