@@ -256,7 +256,7 @@ impl Machine {
     /// The overall wait after a restore, which no pool's exceeds. Zero if there was none or the handover ended it.
     #[must_use]
     pub fn grants_held_until(&self) -> ClusterTime {
-        if self.cluster.old_frontends.is_complete() {
+        if self.cluster.lost_cluster.is_complete() {
             ClusterTime::ZERO
         } else {
             self.cluster.old_promises_until
@@ -272,13 +272,13 @@ impl Machine {
     /// The clusters that this one replaces, starting with the lost one.
     #[must_use]
     pub fn predecessors(&self) -> &[ClusterId] {
-        &self.cluster.old_frontends.succession.predecessors
+        &self.cluster.lost_cluster.succession.predecessors
     }
 
     /// The lost cluster's log index in the restored rows: 0 without rows, and 1 for those of another cluster.
     #[must_use]
     pub fn restored_index(&self) -> LogIndex {
-        self.cluster.old_frontends.succession.rows.into()
+        self.cluster.lost_cluster.succession.rows.into()
     }
 
     /// Whether a frontend that the configuration does not list may connect, because it may have a newer one.
@@ -291,8 +291,8 @@ impl Machine {
     /// The frontends that have finished their handover, whether or not it proved anything.
     pub fn frontends_handed_over(&self) -> impl Iterator<Item = &FrontendId> {
         self.cluster
-            .old_frontends
-            .by_name
+            .lost_cluster
+            .frontends
             .iter()
             .filter(|(_, old)| old.is_finished())
             .map(|(name, _)| name)

@@ -24,14 +24,14 @@ impl Machine {
     pub fn is_receiving_handover(&self, now_unix_ms: u64) -> bool {
         // Without frontends, there may be no further entry to advance cluster time.
         let now = self.cluster.time + Duration::from_millis(now_unix_ms.abs_diff(self.unix_ms()));
-        let restored_at = self.cluster.old_frontends.succession.restored_at;
+        let restored_at = self.cluster.lost_cluster.succession.restored_at;
         if !self.cluster.accepts_handover() || now.saturating_since(restored_at) >= READER_WAIT_MAX
         {
             return false;
         }
 
-        let old_frontends = self.cluster.old_frontends.by_name.values();
-        old_frontends.filter(|old| !old.is_finished()).any(|old| {
+        let lost_cluster = self.cluster.lost_cluster.frontends.values();
+        lost_cluster.filter(|old| !old.is_finished()).any(|old| {
             let sender = old.sender().and_then(|sender| self.sessions.get(&sender));
             let last_heard = sender.map_or(restored_at, |sender| sender.extended_at);
             now.saturating_since(last_heard) < READER_PATIENCE
@@ -61,11 +61,11 @@ impl Machine {
         }
 
         self.cluster.touch(RowKey::Handover);
-        let as_of = handover::as_of(&self.cluster.old_frontends, &frontend, part);
+        let as_of = handover::as_of(&self.cluster.lost_cluster, &frontend, part);
         if let Some(header) = &part.header {
             self.apply_header(&frontend, as_of, header, shift, out);
             handover::begin(
-                &mut self.cluster.old_frontends,
+                &mut self.cluster.lost_cluster,
                 &frontend,
                 epoch,
                 as_of,
@@ -85,8 +85,8 @@ impl Machine {
         // Of a frontend's processes, only the one with the newest state hands over more than its leases.
         let old = self
             .cluster
-            .old_frontends
-            .by_name
+            .lost_cluster
+            .frontends
             .get_mut(&frontend)
             .filter(|old| old.sender() == Some(epoch));
         let covered = old.map(|old| hosts::advance(&mut old.reached, part));
@@ -107,7 +107,7 @@ impl Machine {
         }
 
         handover::record_progress(
-            &mut self.cluster.old_frontends,
+            &mut self.cluster.lost_cluster,
             &frontend,
             epoch,
             as_of,
@@ -161,7 +161,7 @@ impl Machine {
         for (first, last) in
             leases::record_all(&mut self.lease_writer(), epoch, as_of, shift, part, out)
         {
-            let old = &mut self.cluster.old_frontends;
+            let old = &mut self.cluster.lost_cluster;
             old.closed.add(first, last);
             old.succession.unrecorded.add(first, last);
             if self.cluster.format.has_pool_waits() {
@@ -178,7 +178,7 @@ impl Machine {
         shift: TimeShift,
         out: &mut Applied,
     ) {
-        let old = &mut self.cluster.old_frontends;
+        let old = &mut self.cluster.lost_cluster;
         let is_newest = handover::await_if_newest(old, as_of, &header.network);
         let is_adopted = is_newest && old.succession.network_authority == Authority::NewestHandover;
         let is_news = as_of > old.succession.rows;
@@ -213,7 +213,7 @@ impl Machine {
     ) {
         let from_previous_cluster =
             part.epoch.incarnation().checked_add(1) == Some(epoch.incarnation());
-        let old = self.cluster.old_frontends.by_name.get(frontend);
+        let old = self.cluster.lost_cluster.frontends.get(frontend);
         if !self.cluster.old_promises_may_hold()
             || !from_previous_cluster
             || old.is_some_and(|old| part.epoch.known() < old.awaited)
@@ -223,10 +223,10 @@ impl Machine {
 
         // If the frontend saw a newer network than the export has, pool ids may differ and frontends may have joined.
         let is_known =
-            old.is_some() && part.network_version <= self.cluster.old_frontends.network_version;
+            old.is_some() && part.network_version <= self.cluster.lost_cluster.network_version;
         // If it saw an older one, its session may belong to an empty cluster bootstrapped by mistake.
         let mut consistent =
-            is_known && part.network_version == self.cluster.old_frontends.network_version;
+            is_known && part.network_version == self.cluster.lost_cluster.network_version;
 
         if is_known {
             if records_handed_over_leases() {
@@ -241,18 +241,18 @@ impl Machine {
         }
 
         let is_vouched_for =
-            self.predecessors().is_empty() || self.cluster.old_frontends.is_network_vouched_for();
+            self.predecessors().is_empty() || self.cluster.lost_cluster.is_network_vouched_for();
         consistent &= is_vouched_for;
         if !consistent {
-            self.cluster.old_frontends.wait_ends = WaitEnd::Expiry;
+            self.cluster.lost_cluster.wait_ends = WaitEnd::Expiry;
         }
 
         let is_tracked = !self.predecessors().is_empty();
         if part.is_last {
             if let Some(network) = &self.cluster.network {
-                handover::cover_relationships(&mut self.cluster.old_frontends, frontend, network);
+                handover::cover_relationships(&mut self.cluster.lost_cluster, frontend, network);
             }
-            if let Some(old) = self.cluster.old_frontends.by_name.get_mut(frontend) {
+            if let Some(old) = self.cluster.lost_cluster.frontends.get_mut(frontend) {
                 old.handed_over = old.handed_over.max(part.epoch.known());
                 if is_tracked {
                     old.progress = Progress::Finished(old.sender());

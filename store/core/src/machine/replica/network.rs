@@ -46,7 +46,7 @@ impl Machine {
         };
 
         // After a restore, the lost cluster may have used a configuration that this one has never seen (R11).
-        let old = &self.cluster.old_frontends;
+        let old = &self.cluster.lost_cluster;
         let is_unknown =
             self.cluster.accepts_handover() && !old.is_complete() && !old.is_network_vouched_for();
 

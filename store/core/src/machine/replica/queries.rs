@@ -292,10 +292,10 @@ impl Machine {
 
     /// The frontends that have yet to hand over before the wait ends early. Empty if the wait cannot end early.
     pub fn awaited_frontends(&self) -> impl Iterator<Item = &FrontendId> {
-        let old = &self.cluster.old_frontends;
+        let old = &self.cluster.lost_cluster;
         // A frontend hands over only once.
         let is_possible = old.wait_ends == WaitEnd::Handover
-            && !old.awaited().any(|name| old.by_name[name].is_finished());
+            && !old.awaited().any(|name| old.frontends[name].is_finished());
 
         let mut awaited = Vec::new();
         if is_possible && self.cluster.grants_are_held() {

@@ -9,7 +9,7 @@ use crate::machine::format::{Format, check_format};
 use crate::machine::outcome::{Applied, RecordKey};
 use crate::machine::rules::network::{cleanup, versions};
 use crate::machine::tables::{
-    Conflict, DataLossTable, Holds, Identity, LeaseChange, Margins, Members, OldFrontends,
+    Conflict, DataLossTable, Holds, Identity, LeaseChange, LostCluster, Margins, Members,
     PoolState, RangeState, Reconfigure, RowKey, Session,
 };
 use crate::row::{Row, RowError};
@@ -249,7 +249,7 @@ impl Machine {
             }
             RowKey::Handover => self
                 .cluster
-                .old_frontends
+                .lost_cluster
                 .to_row(self.format())?
                 .encode_to_vec(),
             RowKey::Version(number) => self.cluster.versions.get(&number)?.encode_to_vec(),
@@ -426,7 +426,7 @@ impl Machine {
             RowKey::Handover => {
                 let row: v1::HandoverRow = decode(value)?;
                 check_format(row.format_version)?;
-                self.cluster.old_frontends = OldFrontends::from_row(&row)?;
+                self.cluster.lost_cluster = LostCluster::from_row(&row)?;
             }
             RowKey::Version(number) => self.cluster.versions.load(number, decode(value)?),
             RowKey::Name(address) => self.dns.load(address, decode(value)?),

@@ -13,7 +13,7 @@ impl Machine {
     /// Whether the zones should be searched for stray records.
     #[must_use]
     pub fn may_have_stray_names(&self, now_unix_ms: u64) -> bool {
-        let wait_ends = self.cluster.old_frontends.succession.accepts_until;
+        let wait_ends = self.cluster.lost_cluster.succession.accepts_until;
         wait_ends > ClusterTime::ZERO
             && self.time().saturating_since(wait_ends) < SEARCH_PERIOD
             && self.data_loss().is_empty()

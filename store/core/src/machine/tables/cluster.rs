@@ -2,8 +2,8 @@
 
 use super::data_loss::DataLossTable;
 use super::holds::Holds;
+use super::lost_cluster::LostCluster;
 use super::margins::Margins;
-use super::old_frontends::OldFrontends;
 use super::records::Records;
 use super::row_key::RowKey;
 use crate::machine::format::Format;
@@ -50,7 +50,7 @@ pub(crate) struct Cluster {
     /// The addresses for which they end earlier.
     pub(crate) holds: Holds,
     /// Handover state of the old cluster's frontends.
-    pub(crate) old_frontends: OldFrontends,
+    pub(crate) lost_cluster: LostCluster,
     /// Set by a restore or a report of data loss: the Unix time of the next entry, or 0 until then.
     pub(crate) successor_since_unix_ms: Option<u64>,
     /// Rows to write, in addition to those tracked by the tables.
@@ -97,17 +97,17 @@ impl Cluster {
 
     /// Whether grants may be suspended because the old cluster's promises are unknown.
     pub(crate) fn grants_are_held(&self) -> bool {
-        self.old_promises_may_hold() && !self.old_frontends.is_complete()
+        self.old_promises_may_hold() && !self.lost_cluster.is_complete()
     }
 
     /// Whether this cluster was restored to replace that one.
     pub(crate) fn is_predecessor(&self, id: ClusterId) -> bool {
-        self.old_frontends.succession.predecessors.contains(&id)
+        self.lost_cluster.succession.predecessors.contains(&id)
     }
 
     /// Whether the frontends of a predecessor may still know something that this cluster does not.
     pub(crate) fn accepts_handover(&self) -> bool {
-        let succession = &self.old_frontends.succession;
+        let succession = &self.lost_cluster.succession;
         self.time < succession.accepts_until
             || self.network.is_none() && !succession.predecessors.is_empty()
     }
@@ -168,7 +168,7 @@ impl Cluster {
     /// Whether a terminated session of the old cluster may have leased an address in `first..=last`.
     pub(crate) fn is_closed_by_old_cluster(&self, first: u128, last: u128) -> bool {
         self.old_promises_may_hold_in((first, last))
-            && self.old_frontends.closed.intersects(first, last)
+            && self.lost_cluster.closed.intersects(first, last)
     }
 
     /// The effective timing settings.

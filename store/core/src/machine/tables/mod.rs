@@ -11,9 +11,9 @@ mod hooks;
 mod hosts;
 mod leases;
 mod limits;
+mod lost_cluster;
 mod margins;
 mod names;
-mod old_frontends;
 mod pool_index;
 mod pool_state;
 mod pools;
@@ -44,11 +44,11 @@ pub(super) use holds::{Hold, Holds};
 pub(super) use hosts::HostTable;
 pub(super) use leases::{LeaseChange, LeaseTable, RegistrationTable};
 pub(super) use limits::PromiseLimits;
+pub(super) use lost_cluster::{
+    AsOf, Authority, Coverage, LostCluster, LostClusterFrontend, NetworkEvidence, Progress, WaitEnd,
+};
 pub(super) use margins::{Margins, PendingDecrease};
 pub(super) use names::{NameTable, ready_updates};
-pub(super) use old_frontends::{
-    AsOf, Authority, Coverage, NetworkEvidence, OldFrontend, OldFrontends, Progress, WaitEnd,
-};
 pub(super) use pool_state::{PoolState, max_lifetime};
 pub(super) use pools::PoolTable;
 pub(super) use ranges::{RangeState, RangeTable, RangeUse};

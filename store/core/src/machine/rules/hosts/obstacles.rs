@@ -286,7 +286,7 @@ impl<'a> Obstacles<'a> {
         if !cluster.old_promises_may_hold_at(prefix) {
             return false;
         }
-        if !cluster.old_frontends.knows_hosts() || wait.former.is_some() {
+        if !cluster.lost_cluster.knows_hosts() || wait.former.is_some() {
             return true;
         }
         wait.taken_from_pools.is_some()

@@ -71,7 +71,7 @@ pub(crate) fn open_proven(allocator: &mut RangeAllocator<'_>, owned: &[Span]) {
             .get(&range)
             .is_none_or(|known| known.used == RangeUse::Skipped);
         // Only a record would keep a handed-over lease's address from being assigned again.
-        let unrecorded = &cluster.old_frontends.succession.unrecorded;
+        let unrecorded = &cluster.lost_cluster.succession.unrecorded;
         if !is_withheld || unrecorded.intersects(first, last) {
             continue;
         }

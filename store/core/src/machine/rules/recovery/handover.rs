@@ -10,8 +10,8 @@
 use super::succession::{ANY_SESSION, close_old_range};
 use crate::machine::outcome::Outcome;
 use crate::machine::tables::{
-    AsOf, Authority, Cluster, Coverage, NetworkEvidence, OldFrontend, OldFrontends, PoolTable,
-    Progress, RowKey, WaitEnd,
+    AsOf, Authority, Cluster, Coverage, LostCluster, LostClusterFrontend, NetworkEvidence,
+    PoolTable, Progress, RowKey, WaitEnd,
 };
 use leasehold_model::network::Network;
 use leasehold_model::session::{Handover, HandoverHeader, RangeRecord};
@@ -35,7 +35,7 @@ pub(crate) fn apply_handover_range(
     let old = record
         .frontend
         .as_ref()
-        .and_then(|name| cluster.old_frontends.by_name.get_mut(name));
+        .and_then(|name| cluster.lost_cluster.frontends.get_mut(name));
     let Some(old) = old else { return false };
     old.awaited = old.awaited.max(record.owner.known());
     cluster.touch(RowKey::Handover);
@@ -52,7 +52,7 @@ pub(crate) fn record_edit(cluster: &mut Cluster, outcome: &Outcome) {
         !matches!(result.change(), HostChange::Unchanged | HostChange::Refused)
     };
 
-    let succession = &mut cluster.old_frontends.succession;
+    let succession = &mut cluster.lost_cluster.succession;
     match outcome {
         Outcome::NetworkApplied { .. } => succession.network_authority = Authority::Operator,
         Outcome::Hosts(results) => {
@@ -67,7 +67,7 @@ pub(crate) fn record_edit(cluster: &mut Cluster, outcome: &Outcome) {
 
 /// The state that a handover reflects. It is unrelated if its session was opened by another cluster,
 /// or may have been opened after a rollback.
-pub(crate) fn as_of(old: &OldFrontends, frontend: &FrontendId, part: &Handover) -> AsOf {
+pub(crate) fn as_of(old: &LostCluster, frontend: &FrontendId, part: &Handover) -> AsOf {
     if is_of_lost_cluster(old, frontend, part) {
         AsOf::Index(part.index.max(AsOf::INDEX_MIN))
     } else {
@@ -77,7 +77,7 @@ pub(crate) fn as_of(old: &OldFrontends, frontend: &FrontendId, part: &Handover) 
 
 /// R11: whether a session is known to be from the lost cluster. Any other knows nothing of that
 /// cluster's leases, so it cannot prove that an address is free.
-fn is_of_lost_cluster(old: &OldFrontends, frontend: &FrontendId, part: &Handover) -> bool {
+fn is_of_lost_cluster(old: &LostCluster, frontend: &FrontendId, part: &Handover) -> bool {
     let witnesses = &old.succession.witnesses;
     let is_original = old.succession.predecessors.first() == Some(&part.cluster)
         && (witnesses.is_empty() || witnesses.contains(&(frontend.clone(), part.epoch)));
@@ -102,11 +102,11 @@ pub(crate) fn is_certain(cluster: &Cluster, lease: &Lease) -> bool {
 }
 
 /// Awaits the frontends of a handed-over network if it is the lost cluster's newest so far. Returns whether it is.
-pub(crate) fn await_if_newest(old: &mut OldFrontends, as_of: AsOf, network: &Network) -> bool {
+pub(crate) fn await_if_newest(old: &mut LostCluster, as_of: AsOf, network: &Network) -> bool {
     // Only versions from the lost cluster can be compared with each other.
     let is_first = !old.succession.rows.is_of_lost_cluster()
         && old
-            .by_name
+            .frontends
             .values()
             .all(|old| !old.as_of.is_of_lost_cluster());
     if !as_of.is_of_lost_cluster() || (!is_first && network.version <= old.network_version) {
@@ -115,13 +115,13 @@ pub(crate) fn await_if_newest(old: &mut OldFrontends, as_of: AsOf, network: &Net
 
     // The ranges of frontends that are no longer listed are handed over as closed.
     let listed = network.listed_frontends();
-    for (name, frontend) in &mut old.by_name {
+    for (name, frontend) in &mut old.frontends {
         if is_first || !listed.contains(name) {
             frontend.awaited = None;
         }
     }
     for name in listed {
-        let old = old.by_name.entry(name).or_default();
+        let old = old.frontends.entry(name).or_default();
         old.awaited.get_or_insert(ANY_SESSION);
     }
 
@@ -130,9 +130,9 @@ pub(crate) fn await_if_newest(old: &mut OldFrontends, as_of: AsOf, network: &Net
     old.succession.uncovered = network.relationships.iter().map(|r| r.id).collect();
 
     // The handover of release 0.2.0 relies on an unchanged network.
-    let is_from_old_release =
-        |old: &OldFrontend| old.handed_over.is_some() && old.coverage == Coverage::Partial;
-    if old.by_name.values().any(is_from_old_release) {
+    let names_no_cluster =
+        |old: &LostClusterFrontend| old.handed_over.is_some() && old.coverage == Coverage::Partial;
+    if old.frontends.values().any(names_no_cluster) {
         old.wait_ends = WaitEnd::Expiry;
     }
     true
@@ -140,14 +140,14 @@ pub(crate) fn await_if_newest(old: &mut OldFrontends, as_of: AsOf, network: &Net
 
 /// Starts tracking the handover of session `sender`, unless its frontend has already sent this state or a newer one.
 pub(crate) fn begin(
-    old: &mut OldFrontends,
+    old: &mut LostCluster,
     frontend: &FrontendId,
     sender: Epoch,
     as_of: AsOf,
     part: &Handover,
     header: &HandoverHeader,
 ) {
-    let known = old.by_name.entry(frontend.clone()).or_default();
+    let known = old.frontends.entry(frontend.clone()).or_default();
 
     // A superseded session does not know what its successor has promised.
     let is_whole =
@@ -173,12 +173,12 @@ pub(crate) fn begin(
     } else {
         known.awaited
     };
-    *known = OldFrontend {
+    *known = LostClusterFrontend {
         awaited,
         progress: Progress::Receiving(sender),
         coverage,
         as_of,
-        ..OldFrontend::default()
+        ..LostClusterFrontend::default()
     };
 
     if is_whole && part.network_version == old.network_version {
@@ -187,11 +187,7 @@ pub(crate) fn begin(
 }
 
 /// Records that a frontend had loaded its relationships in the newest network.
-pub(crate) fn cover_relationships(
-    old: &mut OldFrontends,
-    frontend: &FrontendId,
-    network: &Network,
-) {
+pub(crate) fn cover_relationships(old: &mut LostCluster, frontend: &FrontendId, network: &Network) {
     old.succession.uncovered.retain(|id| {
         !network
             .relationship(*id)
@@ -201,7 +197,7 @@ pub(crate) fn cover_relationships(
 
 /// Records what a part says about other sessions, and the end of the handover.
 pub(crate) fn record_progress(
-    old: &mut OldFrontends,
+    old: &mut LostCluster,
     frontend: &FrontendId,
     sender: Epoch,
     as_of: AsOf,
@@ -220,14 +216,14 @@ pub(crate) fn record_progress(
         let owner = range
             .frontend
             .as_ref()
-            .and_then(|name| old.by_name.get_mut(name));
+            .and_then(|name| old.frontends.get_mut(name));
         if let Some(awaited) = owner.and_then(|owner| owner.awaited.as_mut()) {
             *awaited = range.owner.max(*awaited);
         }
     }
 
     if let Some(known) = old
-        .by_name
+        .frontends
         .get_mut(frontend)
         .filter(|known| known.sender() == Some(sender) && part.is_last)
     {

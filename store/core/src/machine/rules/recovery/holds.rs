@@ -37,7 +37,7 @@ fn span_of(prefix: Prefix) -> Span {
 
 /// When promises end that last this long from the restore.
 fn after(cluster: &Cluster, duration: Duration) -> ClusterTime {
-    cluster.old_frontends.succession.restored_at + with_margin(cluster, duration)
+    cluster.lost_cluster.succession.restored_at + with_margin(cluster, duration)
 }
 
 fn fixed_promise(bounds: FixedBounds) -> Duration {
@@ -105,7 +105,7 @@ pub(crate) fn cover_pools(
 
 /// Covers a lease that a disconnected frontend may keep renewing until `until` (R4).
 fn cover_lease(cluster: &mut Cluster, prefix: Prefix, until: ClusterTime) {
-    let remaining = until.saturating_since(cluster.old_frontends.succession.restored_at);
+    let remaining = until.saturating_since(cluster.lost_cluster.succession.restored_at);
     let until = if until < ClusterTime::NEVER {
         after(cluster, remaining)
     } else {
@@ -157,7 +157,7 @@ pub(crate) fn cover_report(cluster: &mut Cluster, record: &DataLoss) {
     for &(first, last) in &record.session.spans {
         // No pool has more than 2^64 addresses.
         let has_prefixes = last.saturating_sub(first) > u128::from(u64::MAX);
-        let until = cluster.old_frontends.succession.accepts_until;
+        let until = cluster.lost_cluster.succession.accepts_until;
         cluster.holds.cover(
             (first, last),
             Hold {
@@ -189,7 +189,7 @@ pub(crate) fn cover_header(
 
     let mut unseen = header.lead;
     if !header.is_whole {
-        let restored_at = cluster.old_frontends.succession.restored_at;
+        let restored_at = cluster.lost_cluster.succession.restored_at;
         unseen = unseen.max(
             shift
                 .apply(header.promises_until)
@@ -240,7 +240,7 @@ pub(crate) fn cover_part(
 
 /// Covers addresses that a handover shows to be in use, in case they belong to a pool of which nothing else is known.
 pub(crate) fn cover_former_pool(cluster: &mut Cluster, span: Span) {
-    let until = cluster.old_frontends.succession.accepts_until;
+    let until = cluster.lost_cluster.succession.accepts_until;
     cluster.holds.fill(
         span,
         Hold {

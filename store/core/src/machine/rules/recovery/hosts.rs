@@ -66,9 +66,9 @@ pub(crate) struct HostMerge<'a> {
 
 impl HostMerge<'_> {
     fn is_newest_at(&self, position: &[u8]) -> bool {
-        let old = &self.writer.cluster.old_frontends;
+        let old = &self.writer.cluster.lost_cluster;
         let mut others = old
-            .by_name
+            .frontends
             .iter()
             .filter(|(name, _)| *name != self.frontend);
         self.as_of > old.succession.rows
@@ -77,7 +77,7 @@ impl HostMerge<'_> {
     }
 
     fn may_replace(&self, host: &Host) -> bool {
-        self.writer.cluster.old_frontends.succession.hosts_authority == Authority::NewestHandover
+        self.writer.cluster.lost_cluster.succession.hosts_authority == Authority::NewestHandover
             && self.is_newest_at(&host_position(host))
     }
 

@@ -38,7 +38,7 @@ pub(crate) fn record_all(
     out: &mut Applied,
 ) -> Vec<Span> {
     let cluster = writer.cluster;
-    let is_news = as_of > cluster.old_frontends.succession.rows;
+    let is_news = as_of > cluster.lost_cluster.succession.rows;
 
     let mut unrecorded = BTreeMap::new();
     for old in &part.leases {
@@ -183,7 +183,7 @@ fn record(
     if let Some(known) = &writer.leases.get(&prefix) {
         // An operator's quarantine since the restore is newer than any handover.
         let is_quarantined = known.state == LeaseState::Abandoned
-            && known.state_since > cluster.old_frontends.succession.restored_at
+            && known.state_since > cluster.lost_cluster.succession.restored_at
             && writer.leases.quarantines.contains_key(&prefix);
         if is_quarantined || !replaces(&lease, known, is_certain(cluster, known), is_news) {
             if is_only_in_rows(known) {
@@ -289,7 +289,7 @@ pub(crate) fn end_if_freed(
     as_of: AsOf,
     out: &mut Applied,
 ) -> bool {
-    let rows = writer.cluster.old_frontends.succession.rows;
+    let rows = writer.cluster.lost_cluster.succession.rows;
     let is_freed =
         |lease: &Lease| is_only_in_rows(lease) && rows.is_of_lost_cluster() && rows < as_of;
     let Some(lease) = writer.leases.get(&prefix).filter(|lease| is_freed(lease)) else {

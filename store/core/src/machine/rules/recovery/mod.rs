@@ -25,7 +25,7 @@
 //!                        header of a newer or more complete state
 //! ```
 //!
-//! `tables/old_frontends.rs` defines this state.
+//! `tables/lost_cluster.rs` defines this state.
 
 pub(crate) mod data_loss;
 pub(crate) mod handover;

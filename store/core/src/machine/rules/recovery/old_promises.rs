@@ -76,14 +76,13 @@ pub(crate) fn cover_network(
 ) {
     extend(
         cluster,
-        cluster.old_frontends.succession.restored_at
-            + longest_promise(cluster, pools, reservations),
+        cluster.lost_cluster.succession.restored_at + longest_promise(cluster, pools, reservations),
     );
 }
 
 /// Covers the promises that a frontend knows of.
 pub(crate) fn cover_handover(cluster: &mut Cluster, header: &HandoverHeader, shift: TimeShift) {
-    let restored_at = cluster.old_frontends.succession.restored_at;
+    let restored_at = cluster.lost_cluster.succession.restored_at;
     let known = shift
         .apply(header.promises_until)
         .saturating_since(restored_at)
@@ -103,7 +102,7 @@ pub(crate) fn cover_handover(cluster: &mut Cluster, header: &HandoverHeader, shi
 /// Makes the overall wait last until at least `until`. After an override, only the time in which
 /// handovers are accepted grows.
 pub(super) fn extend(cluster: &mut Cluster, until: ClusterTime) {
-    let end = &mut cluster.old_frontends.succession.accepts_until;
+    let end = &mut cluster.lost_cluster.succession.accepts_until;
     *end = until.max(*end);
 
     let is_overridden = cluster.old_promises_until == ClusterTime::ZERO;

@@ -2,8 +2,8 @@
 
 use crate::machine::error::InvalidRow;
 use crate::machine::tables::{
-    AsOf, Cluster, DataLoss, NetworkEvidence, OldFrontend, PoolTable, RangeTable, RangeUse, RowKey,
-    Session, SessionTable, WaitEnd,
+    AsOf, Cluster, DataLoss, LostClusterFrontend, NetworkEvidence, PoolTable, RangeTable, RangeUse,
+    RowKey, Session, SessionTable, WaitEnd,
 };
 use leasehold_proto::time::ClusterTime;
 use leasehold_proto::types::{ClusterId, Epoch, RangeId};
@@ -16,8 +16,8 @@ pub(super) const ANY_SESSION: Epoch = Epoch(1);
 /// Processes the exported cluster row, before its identity and log index are cleared.
 pub(crate) fn record_old_cluster(cluster: &mut Cluster) {
     if cluster.format.tracks_predecessors() {
-        cluster.old_frontends.succession.predecessors = vec![cluster.id()];
-        cluster.old_frontends.succession.rows = cluster.applied.into();
+        cluster.lost_cluster.succession.predecessors = vec![cluster.id()];
+        cluster.lost_cluster.succession.rows = cluster.applied.into();
         cluster.touch(RowKey::Handover);
     }
 }
@@ -28,7 +28,7 @@ pub(crate) fn record_old_predecessors(cluster: &mut Cluster, row: &[u8]) -> Resu
         let row = v1::HandoverRow::decode(row)?;
         let earlier = row.succession.unwrap_or_default().predecessors;
         cluster
-            .old_frontends
+            .lost_cluster
             .succession
             .predecessors
             .extend(earlier.into_iter().map(ClusterId));
@@ -47,9 +47,9 @@ pub(crate) fn record_old_session(
         let session = Session::from_row(&v1::SessionRow::decode(row)?)?;
         if !session.is_terminated() && !session.closed {
             cluster
-                .old_frontends
-                .by_name
-                .insert(session.frontend, OldFrontend::awaiting(epoch));
+                .lost_cluster
+                .frontends
+                .insert(session.frontend, LostClusterFrontend::awaiting(epoch));
             cluster.touch(RowKey::Handover);
         }
     }
@@ -66,8 +66,8 @@ pub(crate) fn record_old_range(
 ) {
     let is_awaited = |owner: Epoch| {
         cluster
-            .old_frontends
-            .by_name
+            .lost_cluster
+            .frontends
             .values()
             .any(|old| old.awaited == owner.known())
     };
@@ -91,7 +91,7 @@ pub(super) fn close_old_range(cluster: &mut Cluster, pools: &PoolTable, range: R
         return false;
     };
 
-    cluster.old_frontends.closed.add(
+    cluster.lost_cluster.closed.add(
         geometry.prefix_at(first).bits(),
         geometry.prefix_at(last).last_bits(),
     );
@@ -126,15 +126,15 @@ pub(crate) fn await_old_frontends(
 
     for name in network.listed_frontends() {
         cluster
-            .old_frontends
-            .by_name
+            .lost_cluster
+            .frontends
             .entry(name)
-            .or_insert(OldFrontend::awaiting(later));
+            .or_insert(LostClusterFrontend::awaiting(later));
     }
 
-    cluster.old_frontends.network_version = network.version;
-    if is_same_network && !cluster.old_frontends.by_name.is_empty() {
-        cluster.old_frontends.wait_ends = WaitEnd::Handover;
+    cluster.lost_cluster.network_version = network.version;
+    if is_same_network && !cluster.lost_cluster.frontends.is_empty() {
+        cluster.lost_cluster.wait_ends = WaitEnd::Handover;
     }
     cluster.touch(RowKey::Handover);
 }
@@ -148,7 +148,7 @@ pub(crate) fn identify_lost_cluster(
     reports: &[DataLoss],
     until: ClusterTime,
 ) {
-    let old = &mut cluster.old_frontends;
+    let old = &mut cluster.lost_cluster;
     let succession = &mut old.succession;
     let of_rows = std::mem::take(&mut succession.predecessors);
     succession.predecessors = predecessors(named, reports, &of_rows);

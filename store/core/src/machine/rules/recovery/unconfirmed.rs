@@ -233,19 +233,18 @@ pub(crate) fn record_fixed_disputes(
 /// Whether a record needs no further evidence. After the wait, no other client can hold its address.
 fn is_proved(cluster: &Cluster, prefix: Prefix, confirmation: Confirmation) -> bool {
     !cluster.old_promises_may_hold_at(prefix)
-        || (confirmation == Confirmation::HandedOver && cluster.old_frontends.is_complete())
+        || (confirmation == Confirmation::HandedOver && cluster.lost_cluster.is_complete())
 }
 
 fn lease_to_settle(cluster: &Cluster, leases: &LeaseTable) -> Option<(Prefix, Confirmation)> {
     let lease = leases.packed(*leases.unconfirmed().first()?)?;
-    (!cluster.old_promises_may_hold() || cluster.old_frontends.is_complete())
+    (!cluster.old_promises_may_hold() || cluster.lost_cluster.is_complete())
         .then_some((lease.prefix, lease.confirmation))
 }
 
 fn reservation_to_settle(cluster: &Cluster, reservations: &ReservationTable) -> Option<Prefix> {
     let &(confirmation, prefix) = reservations.unconfirmed().first()?;
-    let is_current =
-        is_proved(cluster, prefix, confirmation) || cluster.old_frontends.knows_hosts();
+    let is_current = is_proved(cluster, prefix, confirmation) || cluster.lost_cluster.knows_hosts();
     (!cluster.restoring && is_current).then_some(prefix)
 }
 
@@ -317,7 +316,7 @@ pub(crate) fn settle_leases(writer: &mut LeaseWriter<'_>, out: &mut Applied) {
         } else if !end_if_freed(
             writer,
             prefix,
-            writer.cluster.old_frontends.known_as_of(prefix),
+            writer.cluster.lost_cluster.known_as_of(prefix),
             out,
         ) {
             end_lease(writer, prefix, out);

@@ -9,10 +9,10 @@ use leasehold_proto::types::{ClusterId, Epoch, FrontendId, LogIndex, Prefix, Rel
 use leasehold_proto::v1;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The frontends of the old cluster. Empty unless this cluster was restored.
+/// What is known about the cluster that this one replaces, and its frontends. Empty unless this cluster was restored.
 #[derive(Debug, Default)]
-pub(crate) struct OldFrontends {
-    pub(crate) by_name: BTreeMap<FrontendId, OldFrontend>,
+pub(crate) struct LostCluster {
+    pub(crate) frontends: BTreeMap<FrontendId, LostClusterFrontend>,
     /// The version of the old cluster's newest known network.
     pub(crate) network_version: u64,
     pub(crate) wait_ends: WaitEnd,
@@ -132,7 +132,7 @@ pub(crate) enum Progress {
 }
 
 #[derive(Debug, Clone, Default)]
-pub(crate) struct OldFrontend {
+pub(crate) struct LostClusterFrontend {
     /// The frontend's newest known session, if its handover is awaited. One from an earlier session is out of date.
     pub(crate) awaited: Option<Epoch>,
     /// The newest session whose handover is complete.
@@ -144,7 +144,7 @@ pub(crate) struct OldFrontend {
     pub(crate) reached: Vec<u8>,
 }
 
-impl OldFrontend {
+impl LostClusterFrontend {
     pub(crate) fn awaiting(session: Epoch) -> Self {
         Self {
             awaited: Some(session),
@@ -200,9 +200,9 @@ impl OldFrontend {
     }
 }
 
-impl OldFrontends {
+impl LostCluster {
     pub(crate) fn awaited(&self) -> impl Iterator<Item = &FrontendId> {
-        self.by_name
+        self.frontends
             .iter()
             .filter(|(_, old)| old.handed_over < old.awaited)
             .map(|(name, _)| name)
@@ -224,7 +224,7 @@ impl OldFrontends {
     pub(crate) fn knows_hosts(&self) -> bool {
         self.is_complete()
             && self
-                .by_name
+                .frontends
                 .values()
                 .all(|old| old.awaited.is_none() || old.coverage == Coverage::Whole)
     }
@@ -236,7 +236,7 @@ impl OldFrontends {
         }
 
         let states = self
-            .by_name
+            .frontends
             .values()
             .filter(|old| old.awaited.is_some())
             .map(|old| old.as_of);
@@ -244,7 +244,7 @@ impl OldFrontends {
     }
 
     pub(crate) fn to_row(&self, format_version: u32) -> Option<v1::HandoverRow> {
-        let frontends = self.by_name.iter().map(|(name, old)| old.to_row(name));
+        let frontends = self.frontends.iter().map(|(name, old)| old.to_row(name));
         let closed = self.closed.spans().map(|(first, last)| v1::HistoryRow {
             format_version,
             first: first.to_be_bytes().to_vec(),
@@ -277,9 +277,10 @@ impl OldFrontends {
         };
 
         for raw in &row.frontends {
-            state
-                .by_name
-                .insert(FrontendId::new(&raw.name)?, OldFrontend::from_row(raw));
+            state.frontends.insert(
+                FrontendId::new(&raw.name)?,
+                LostClusterFrontend::from_row(raw),
+            );
         }
         for span in &row.closed {
             state
