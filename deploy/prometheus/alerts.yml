@@ -326,11 +326,8 @@ groups:
           description: Finish the upgrade. `leasehold nodes` and `leasehold frontends` show the versions.
 
       - alert: LeaseholdStatusWarns
-        # Fires while `leasehold status --check` fails. Releases up to 0.2.0 export only leasehold_warnings.
-        expr: |
-          max by (job) (
-            last_over_time(leasehold_health_findings{severity="action"}[1m]) or last_over_time(leasehold_warnings[1m])
-          ) > 0
+        # Fires while `leasehold status --check` fails.
+        expr: max by (job) (last_over_time(leasehold_health_findings{severity="action"}[1m])) > 0
         for: 15m
         labels: {severity: info}
         annotations:

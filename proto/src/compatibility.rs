@@ -1,4 +1,4 @@
-//! Checks that the API is backward compatible with each release's `.proto` files in `tests/released`.
+//! Checks that the API is backward compatible with the latest release's `.proto` files in `tests/released`.
 
 #![expect(
     clippy::disallowed_methods,
@@ -6,16 +6,15 @@
 )]
 
 use std::collections::BTreeSet;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 /// Lists every RPC, field and enum value in a directory of `.proto` files, as `message Lease: uint32 iaid = 3`.
 fn api(dir: &Path) -> BTreeSet<String> {
     let mut found = BTreeSet::new();
     for entry in std::fs::read_dir(dir.join("leasehold/v1")).unwrap() {
         let text = std::fs::read_to_string(entry.unwrap().path()).unwrap();
-        // Format 1 was never released, so its fields may be removed.
-        let lines = text.lines().filter(|line| !line.contains("format 1 only"));
-        let code: String = lines
+        let code: String = text
+            .lines()
             .map(|line| line.split("//").next().unwrap().to_owned() + " ")
             .collect();
         let mut scopes: Vec<String> = Vec::new();
@@ -40,28 +39,28 @@ fn api(dir: &Path) -> BTreeSet<String> {
     found
 }
 
+/// The `.proto` files of this version and of the latest release, the only one that has them recorded.
+fn current_and_released() -> (PathBuf, PathBuf) {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let released = std::fs::read_dir(root.join("../tests/released"))
+        .unwrap()
+        .map(|release| release.unwrap().path().join("proto"))
+        .find(|dir| dir.is_dir());
+    (root.join("proto"), released.unwrap())
+}
+
 #[test]
 fn api_is_backward_compatible() {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let current = api(&root.join("proto"));
-    for release in std::fs::read_dir(root.join("../tests/released")).unwrap() {
-        let dir = release.unwrap().path().join("proto");
-        if dir.is_dir() {
-            let released = api(&dir);
-            assert!(
-                released.len() > 400,
-                "{}: {} calls, fields and values",
-                dir.display(),
-                released.len()
-            );
-            let missing: Vec<&String> = released.difference(&current).collect();
-            assert!(
-                missing.is_empty(),
-                "{}: removed or changed: {missing:#?}",
-                dir.display()
-            );
-        }
-    }
+    let (current, released) = current_and_released();
+    let released = api(&released);
+    assert!(
+        released.len() > 400,
+        "{} calls, fields and values",
+        released.len()
+    );
+
+    let missing = &released - &api(&current);
+    assert!(missing.is_empty(), "removed or changed: {missing:#?}");
 }
 
 /// Lists the messages, enums and services that importing a file makes available.
@@ -80,18 +79,11 @@ fn exports(dir: &Path, file: &Path) -> BTreeSet<String> {
 /// Python has a module for each file, so moving a message breaks clients although the wire format stays.
 #[test]
 fn released_types_stay_available_from_their_files() {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
-    for release in std::fs::read_dir(root.join("../tests/released")).unwrap() {
-        let dir = release.unwrap().path().join("proto");
-        if !dir.is_dir() {
-            continue;
-        }
-
-        for entry in std::fs::read_dir(dir.join("leasehold/v1")).unwrap() {
-            let path = entry.unwrap().path();
-            let file = path.strip_prefix(&dir).unwrap();
-            let missing = &exports(&dir, file) - &exports(&root.join("proto"), file);
-            assert!(missing.is_empty(), "{}: {missing:?}", path.display());
-        }
+    let (current, released) = current_and_released();
+    for entry in std::fs::read_dir(released.join("leasehold/v1")).unwrap() {
+        let path = entry.unwrap().path();
+        let file = path.strip_prefix(&released).unwrap();
+        let missing = &exports(&released, file) - &exports(&current, file);
+        assert!(missing.is_empty(), "{}: {missing:?}", path.display());
     }
 }

@@ -24,7 +24,7 @@ impl v1::ListHostsRequest {
         self.sources.is_empty() || self.sources.iter().any(|wanted| wanted == source)
     }
 
-    /// Whether a host matches `link`, `mac` and `sources`. Callers check this too, because older stores ignore those filters.
+    /// Whether a host matches `link`, `mac` and `sources`.
     #[must_use]
     pub fn selects(&self, info: &v1::HostInfo) -> bool {
         let Some(host) = &info.host else { return false };
@@ -76,7 +76,7 @@ impl v1::HostQuery {
 }
 
 impl v1::NameState {
-    /// The `dns_state` of a name that is not a host's. Unlike a new field, this one is preserved by older releases.
+    /// The `dns_state` of a name that is not a host's.
     pub const FROM_CLIENT: u32 = 1;
     /// The `dns_state` of a name that is a host's `hostname`.
     pub const FROM_HOST: u32 = 2;

@@ -200,11 +200,6 @@ impl Feed {
                 Err(status) if status.code() == Code::Unauthenticated => {
                     return Err(FeedError::Unauthenticated(status.message().to_owned()));
                 }
-                Err(status) if status.code() == Code::Unimplemented => {
-                    errors.push(format!(
-                        "{address}: the node runs an older release; upgrade it"
-                    ));
-                }
                 Err(status) => {
                     is_too_old |= status.code() == Code::OutOfRange;
                     errors.push(format!("{address}: {}", status.message()));

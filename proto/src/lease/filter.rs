@@ -1,4 +1,4 @@
-//! The newer filters of a request for leases. Callers apply them too, because older stores ignore them.
+//! The filters of a request for leases that need only the lease itself.
 
 use crate::v1;
 

@@ -94,7 +94,7 @@ impl UpdateSeq {
 pub struct ClusterId(pub u64);
 
 impl ClusterId {
-    /// No cluster, or a peer of release 0.2.0 or earlier, which sends no ID.
+    /// No cluster. Data in log formats 2 and 3 has no ID either.
     pub const NONE: Self = Self(0);
 
     /// Makes an ID from random bytes. It is never `NONE`.
@@ -103,7 +103,7 @@ impl ClusterId {
         Self(u64::from_be_bytes(bytes).max(1))
     }
 
-    /// This ID, or if there is none, the ID of a cluster that was bootstrapped by release 0.2.0 or earlier.
+    /// This ID, or if there is none, the ID of a cluster that was bootstrapped in log format 2 or 3.
     #[must_use]
     pub fn or_derived(self, server_duid_seed: &[u8], incarnation: u32) -> Self {
         if !self.is_none() {

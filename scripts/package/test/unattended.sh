@@ -33,7 +33,7 @@ scheduled_backups() {
     within 30 "a new site takes a backup by itself" on a "leasehold backup --check $backups"
     check "only the store can read it" test "$(on a "stat -c '%U %a' $backups/*.backup")" = "leasehold-store 600"
 
-    # Leaves the file as an earlier release wrote it.
+    # A node file may have no [backup] table.
     reload_with '/^# Scheduled backups/,/^copies/d'
     within 30 "a reload ends the schedule" has_no_schedule
     on a "rm $backups/*"

@@ -10,7 +10,7 @@ use leasehold_proto::v1::{self, ChangeKind};
 use leasehold_store_core::machine::{Change, ChangedRecord};
 
 /// A start time is corrected only if it is off by at least this much. An event that is retried across an upgrade from
-/// 0.3.0 then stays the same, unless there was a real outage.
+/// log format 4 then stays the same, unless there was a real outage.
 const CORRECTION_MIN_MS: u64 = 1000;
 
 /// One instant in both cluster time and wall-clock time.

@@ -27,7 +27,7 @@ impl FromIterator<ClockReading> for WallClock {
 }
 
 impl WallClock {
-    /// The clock of a response. Older releases send no readings, and perhaps no Unix time (0) either.
+    /// The clock of a response. Without readings, `cluster_time_ms` is taken to be `unix_ms`, or now if that is 0.
     #[must_use]
     pub fn of_response(readings: &[ClockReading], cluster_time_ms: u64, mut unix_ms: u64) -> Self {
         if !readings.is_empty() {

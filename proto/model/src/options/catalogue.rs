@@ -245,7 +245,7 @@ pub const RESERVED: &[Reserved] = &[
     requestable(148, "Address Registration: see `register_addresses`"),
 ];
 
-/// Reserved codes that earlier releases allowed. They are refused in new configurations, but still sent if already
+/// Reserved codes that a stored network may use. They are refused in new configurations, but still sent if already
 /// configured.
 pub const NEWLY_RESERVED: &[Reserved] = &[requestable_range(149, 150, "reserved in the registry")];
 

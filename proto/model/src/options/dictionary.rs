@@ -477,7 +477,7 @@ impl Dictionary {
     }
 
     /// Additional checks for a proposed value that passes [`Dictionary::check`]. Active configurations are exempt,
-    /// because an earlier release may have accepted them.
+    /// because a stored network may have them.
     pub fn check_new(&self, code: u32, data: &[u8]) -> Result<(), OptionError> {
         let Ok(known) = u16::try_from(code) else {
             return Ok(());
@@ -554,7 +554,7 @@ fn reserved_name_message(name: &str) -> String {
     format!("`{name}` is a reserved name; choose another")
 }
 
-/// Applies the rules for a standard option that earlier releases did not enforce.
+/// Applies the rules for a standard option that a stored network need not meet.
 fn check_strict(entry: &Entry, data: &[u8]) -> Result<(), String> {
     let Some(rule) = strict_rule_for(entry.code) else {
         return Ok(());

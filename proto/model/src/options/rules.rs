@@ -25,8 +25,7 @@ pub(super) fn strict_rule_for(code: u16) -> Option<Rule> {
     }
 }
 
-/// Explains why clients would ignore this data. It is not an error, because it is harmless and earlier releases
-/// accepted it.
+/// Explains why clients would ignore this data. It is not an error, because it is harmless.
 pub(super) fn warning(code: u16, data: &[u8]) -> Option<String> {
     let (min_len, what) = match code {
         // Addresses of servers: SIP, DNS, NIS, NIS+, SNTP, BCMCS.

@@ -19,7 +19,7 @@ pub type Span = (u128, u128);
 /// One part of a frontend's state from its last session with a lost cluster. Parts follow the order of the fields.
 /// Ids, log indexes and times are those of the lost cluster.
 ///
-/// Release 0.2.0 sends only `leases` and `ranges`, without a `cluster`.
+/// A part in an old log entry may have only `leases` and `ranges`, and no `cluster`.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Handover {
     pub cluster: ClusterId,

@@ -10,7 +10,7 @@ use std::time::Duration;
 /// A frontend's latest session, and what it knows about the cluster that opened it.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct PreviousSession {
-    /// `ClusterId::NONE` if the store or the frontend ran release 0.2.0 or earlier.
+    /// `ClusterId::NONE` only in old log entries and rows.
     pub cluster: ClusterId,
     pub epoch: Epoch,
     /// The cluster had committed its log up to this index.

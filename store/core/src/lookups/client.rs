@@ -49,7 +49,7 @@ impl<'m> Client<'m> {
 
     /// What the client was given when this RADIUS user logged in. `None` if no such answer is stored.
     pub(super) fn answer_of_session(&self, user: &[u8]) -> Option<v1::Host> {
-        // Answers of release 0.4.0 lack the name in the request.
+        // Answers that were stored in log format 5 lack the name in the request.
         let may_be_users = |host: &&Host| {
             let radius = host.answer().and_then(|answer| answer.radius.as_ref());
             login_of(host) == Some(user) || radius.is_none_or(|radius| radius.login.is_none())

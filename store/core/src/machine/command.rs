@@ -167,7 +167,7 @@ impl std::fmt::Debug for OldRows {
 /// Parameters for bootstrapping a cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Bootstrap {
-    /// `ClusterId::NONE` in entries of release 0.2.0 or earlier.
+    /// `ClusterId::NONE` in entries of formats 2 and 3.
     pub id: ClusterId,
     /// The cluster name, as used in certificates.
     pub cluster: String,

@@ -22,7 +22,7 @@ pub struct Source {
     pub name: String,
     pub is_backup: bool,
     pub header: v1::ExportHeader,
-    /// Unknown in the files of release 0.2.0 and earlier.
+    /// Unknown in files of log formats 2 and 3.
     pub age: Option<Duration>,
     pub rows: Vec<(Vec<u8>, Vec<u8>)>,
     pub predecessors: Vec<u64>,

@@ -19,8 +19,7 @@ use super::options::{self, DiskLimits};
 
 const ROWS: &str = "rows";
 const MARK_KEY: &[u8] = b"mark";
-/// A table file covers one column, so it carries its mark as a row, which overrides the one in [`META`]. Releases up
-/// to 0.2.0 refuse to start with this row, so [`StateDb::flush`] moves it.
+/// A table file covers one column, so it carries its mark as a row, which overrides the one in [`META`].
 const MARK_ROW: &[u8] = &[0];
 /// The lowest key that a state machine may use.
 const FIRST_ROW: &[u8] = &[1];
@@ -178,10 +177,6 @@ impl StateDb {
 
     /// Makes all previous writes durable.
     pub fn flush(&self) -> Result<(), DiskError> {
-        if let Some(mark) = self.read_mark(ROWS, MARK_ROW)? {
-            self.write([], &mark)?;
-        }
-
         let fail = |error| DiskError::rocks("flushing the state database", &self.path, &error);
         let mut wait = FlushOptions::default();
         wait.set_wait(true);
@@ -353,7 +348,8 @@ mod tests {
                 models.len()
             );
             assert!(
-                step == 'p' || db.read_mark(ROWS, MARK_ROW).unwrap().is_some() == (step == 'l')
+                matches!(step, 'p' | 'f')
+                    || db.read_mark(ROWS, MARK_ROW).unwrap().is_some() == (step == 'l')
             );
         }
         assert_eq!(

@@ -70,7 +70,7 @@ fn encode(changes: &[Change]) -> Vec<Block> {
     Block::encode(changes, |change, into| into.clone_from(change))
 }
 
-/// Writes as release 0.2.0 does, and returns the mark that it found.
+/// Writes in the legacy layout, and returns the mark that it found.
 fn write_legacy(path: &Path, changes: &[Change], mark: &HistoryMark) -> HistoryMark {
     let db = HistoryDb::open(path).unwrap();
     let mut batch = HistoryBatch::default();
@@ -181,7 +181,7 @@ fn agrees_with_a_model_through_upgrade_replay_backfill_restart_and_retention() {
             .collect()
     };
     let mut entries: Vec<_> = (0..100).map(&mut entry).collect();
-    // Release 0.2.0 does not index aliases, which renewals do not have.
+    // The legacy layout does not index aliases, which renewals do not have.
     entries
         .iter_mut()
         .step_by(7)

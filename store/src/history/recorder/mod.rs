@@ -31,7 +31,7 @@ const OUTAGE_MIN_MS: u64 = 5_000;
 pub struct AppliedChanges {
     /// The cluster's incarnation, and the entry's log index.
     pub position: (u32, u64),
-    /// When the entry was created. Entries from the first release have no wall-clock time and are not recorded.
+    /// When the entry was created. Entries of log format 2 have no wall-clock time and are not recorded.
     pub clocks: Clocks,
     pub wall_clock: WallClock,
     /// Used to resolve link names.

@@ -42,7 +42,7 @@ pub struct Candidates<'a> {
 pub enum Division {
     /// Roughly equal shares, preserving existing assignments.
     Even,
-    /// The first release's scheme: shard sizes round up to a power of two, so the last servers may get nothing.
+    /// The scheme of log format 2: shard sizes round up to a power of two, so the last servers may get nothing.
     PowersOfTwo,
 }
 

@@ -245,7 +245,7 @@ fn fill(parts: &mut Vec<Part>, slots: u128, servers: usize, range_bits: u32) {
     *parts = all;
 }
 
-/// The first release's scheme: the parts of a pool, in order. There are fewer than `shards` if the pool is too small.
+/// The scheme of log format 2: the parts of a pool, in order. There are fewer than `shards` if the pool is too small.
 pub(super) fn split_by_power_of_two(pool: &v1::Pool, shards: u32) -> Vec<v1::Pool> {
     let Ok((first, last)) = convert::pool_bounds(pool) else {
         return Vec::new();

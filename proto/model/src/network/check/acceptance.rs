@@ -1,4 +1,4 @@
-//! Additional rules for proposed configurations, which earlier releases did not enforce.
+//! Additional rules for proposed configurations, which stored ones need not meet.
 //!
 //! They run before a proposal and never when an entry is applied, so stored configurations remain valid and nodes of
 //! all releases agree.

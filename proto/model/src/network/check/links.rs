@@ -43,11 +43,7 @@ pub(super) fn check_links(c: &mut Checker, wire: &v1::Network) -> Vec<Link> {
             .filter_map(|raw| selector(c, item, raw))
             .collect();
         if !link.interface_id.is_empty() {
-            c.fail(
-                item,
-                "interface_id",
-                "uses the format of an older release; upgrade the tool that sent this configuration",
-            );
+            c.fail(item, "interface_id", "is not supported: use `selectors`");
         }
 
         let options = options(c, item, link.options.as_ref());

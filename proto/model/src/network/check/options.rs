@@ -22,7 +22,7 @@ pub(super) fn options(c: &mut Checker, item: Item, raw: Option<&v1::DhcpOptions>
         c.fail(
             item,
             "options",
-            "uses the format of an older release; upgrade the tool that sent this configuration",
+            "`dns_servers` and `domain_search` are not supported as fields: list them in `options`",
         );
     }
     if raw.options.len() + raw.unset.len() + raw.computed.len() > OPTIONS_PER_SCOPE_MAX {

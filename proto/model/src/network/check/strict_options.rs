@@ -1,4 +1,4 @@
-//! Option rules that earlier releases did not enforce. They apply to all scopes, but only in proposed configurations.
+//! Option rules that a stored configuration need not meet. They apply to all scopes, but only in proposed configurations.
 
 use super::checker::Checker;
 use crate::network::error::{Item, NetworkError};

@@ -1,4 +1,4 @@
-//! Inquiries and referrals. They are sent inside the `Lookup` messages that fetch a client, which older releases can read.
+//! Inquiries and referrals. They are sent inside the `Lookup` messages that fetch a client.
 
 use crate::session::{Inquiry, Referral};
 use leasehold_proto::convert::{ConvertError, prefix, required};

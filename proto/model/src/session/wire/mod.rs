@@ -53,10 +53,9 @@ mod tests {
         assert!(LeaseUpdate::try_from(&update).is_err());
     }
 
-    /// Older releases decode an inquiry as a fetch or an empty response to one.
     // Covers FO-110.
     #[test]
-    fn inquiry_encoding_is_backward_compatible() {
+    fn inquiries_travel_in_lookup_messages() {
         let binding = BindingKey {
             link: LinkId(3),
             duid: Duid::new(&[0, 3, 0, 1, 9]).unwrap(),

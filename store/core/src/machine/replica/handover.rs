@@ -203,7 +203,7 @@ impl Machine {
         }
     }
 
-    /// The handover of release 0.2.0, whose ids and times mean something only if the network is unchanged.
+    /// A handover in an old entry that names no cluster. Its ids and times mean something only if the network is unchanged.
     fn apply_leases_only(
         &mut self,
         frontend: &FrontendId,

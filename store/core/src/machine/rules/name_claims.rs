@@ -53,7 +53,7 @@ pub(super) fn claim(
         (false, true) => return None,
         (false, false) => NameClaim::Unspecified,
         (true, false) => {
-            // Older frontends do not report whether the client is the host. A host may use its own
+            // An old lease does not record whether the client is the host. A host may use its own
             // name on a link where its reservation does not apply.
             let is_other = name.dns_state == NameState::FROM_CLIENT
                 && !owners.any(|host| is_client_of(reservations, host, &lease.binding.duid));

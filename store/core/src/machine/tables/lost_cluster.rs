@@ -127,7 +127,7 @@ pub(crate) enum Progress {
     NotStarted,
     /// This session of the restored cluster is sending the handover.
     Receiving(Epoch),
-    /// The sender is not tracked for release 0.2.0.
+    /// The sender is not tracked for a handover that names no cluster.
     Finished(Option<Epoch>),
 }
 
@@ -220,7 +220,7 @@ impl LostCluster {
             && self.awaited().next().is_none()
     }
 
-    /// Whether the handover is complete and included the hosts, which that of release 0.2.0 does not.
+    /// Whether the handover is complete and included the hosts, which one that names no cluster does not.
     pub(crate) fn knows_hosts(&self) -> bool {
         self.is_complete()
             && self

@@ -141,7 +141,7 @@ pub(crate) fn without_foreign_key(
     })
 }
 
-/// An update's extra fields, without those that older nodes drop when they decode the entry.
+/// An update's extra fields, without those that the entry's format lacks.
 pub(crate) fn extra_in_format(cluster: &Cluster, update: &LeaseUpdate) -> Option<LeaseExtra> {
     let mut extra = update.extra.clone();
     if !cluster.format.has_lines() {

@@ -51,7 +51,7 @@ pub(crate) fn origin_of(
     let has_served_here = sessions.current(frontend).is_some();
 
     if reported.cluster.is_none() {
-        // Releases up to 0.2.0 have no cluster ID.
+        // A report in an old entry may name no cluster.
         if reported.epoch.incarnation() < incarnation {
             SessionOrigin::Replaced
         } else if is_ahead {

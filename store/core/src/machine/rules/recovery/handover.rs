@@ -129,7 +129,7 @@ pub(crate) fn await_if_newest(old: &mut LostCluster, as_of: AsOf, network: &Netw
     old.succession.network_evidence = NetworkEvidence::Unknown;
     old.succession.uncovered = network.relationships.iter().map(|r| r.id).collect();
 
-    // The handover of release 0.2.0 relies on an unchanged network.
+    // A handover that names no cluster relies on an unchanged network.
     let names_no_cluster =
         |old: &LostClusterFrontend| old.handed_over.is_some() && old.coverage == Coverage::Partial;
     if old.frontends.values().any(names_no_cluster) {

@@ -346,7 +346,7 @@ pub(crate) fn free_overlapping(writer: &mut LeaseWriter<'_>, prefix: Prefix, out
     }
 }
 
-/// Records a lease from a frontend of release 0.2.0, subject to the same wait as exported leases.
+/// Records a lease from a handover that names no cluster, subject to the same wait as exported leases.
 ///
 /// Returns false if the address may be in use but cannot be recorded. The handover then proves nothing, and the wait
 /// after the restore runs its full length.
