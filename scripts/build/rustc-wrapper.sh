@@ -1,6 +1,7 @@
 #!/bin/sh
 # Before Rust 1.96.1, this optimisation can delete a comparison whose result is still used (rust-lang/rust#158206).
-# Only an unstable flag turns it off. Remove this when rust-toolchain.toml names a fixed version.
+# Only an unstable flag turns it off. Remove this, and the check in proto/build.rs, when `rust-version` names a
+# fixed compiler.
 case " $* " in
 *" opt-level="*)
     export RUSTC_BOOTSTRAP=1
