@@ -7,7 +7,7 @@ mod to_store;
 
 #[cfg(test)]
 mod tests {
-    use crate::session::{FromStore, Inquiry, PROTOCOL_VERSION, ToStore};
+    use crate::session::{BatchOutcome, FromStore, Inquiry, PROTOCOL_VERSION, ToStore};
     use leasehold_proto::convert::ConvertError;
     use leasehold_proto::lease::{LeaseExtra, LeaseUpdate, RelayData};
     use leasehold_proto::types::{BindingKey, Duid, Epoch, LinkId, PoolId};
@@ -54,6 +54,25 @@ mod tests {
     }
 
     // Covers FO-110.
+    #[test]
+    fn an_outcome_from_a_store_before_the_previous_release_is_refused() {
+        let old = BatchOutcome::try_from(&v1::BatchOutcome::default());
+        assert_eq!(old, Err(ConvertError::OldStore));
+    }
+
+    // Covers R11.
+    #[test]
+    fn a_session_is_not_resumed_without_its_summary() {
+        let mut message = hello(PROTOCOL_VERSION);
+        if let Some(frontend_message::Body::Hello(hello)) = &mut message.body {
+            hello.resume_epoch = 1;
+        }
+        assert_eq!(
+            ToStore::try_from(&message),
+            Err(ConvertError::Missing("previous"))
+        );
+    }
+
     #[test]
     fn inquiries_travel_in_lookup_messages() {
         let binding = BindingKey {
