@@ -88,7 +88,7 @@ impl Contexts {
 
         let source =
             Source::read(&file).map_err(|errors| Failure::new(ExitKind::Configuration, errors))?;
-        let name = source.text.trim_start_matches('\u{feff}').trim();
+        let name = source.text.trim();
         Ok((!name.is_empty()).then(|| name.to_owned()))
     }
 

@@ -15,6 +15,7 @@ mod network;
 pub mod parser;
 mod profile;
 pub mod security;
+pub mod spreadsheet;
 
 pub use duration::{format_duration, lifetime_text, parse_duration};
 pub use error::{ConfigError, ConfigErrors, lines};

@@ -6,6 +6,7 @@ use axum::http::{Extensions, HeaderMap, Uri};
 use bytes::Bytes;
 use data_encoding::BASE64URL_NOPAD;
 use leasehold_client::StoreAccess;
+use leasehold_proto_grpc::text::{self, Decoded};
 use schemars::JsonSchema;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -44,21 +45,15 @@ impl Call {
 
     /// Ignores `Content-Type`, which `curl -d` sets to a form's.
     pub(crate) fn json<T: DeserializeOwned>(&self) -> Result<T, Problem> {
-        if self.body.iter().take(4).any(|byte| *byte == 0) {
-            return Err(Problem::invalid(
-                "the body seems to be UTF-16; send JSON as UTF-8",
-            ));
-        }
+        let text = text::decode(&self.body)
+            .and_then(Decoded::exact)
+            .map_err(|cause| Problem::invalid(format!("invalid JSON body: {cause}")))?;
 
-        // Skip a byte order mark, and read an empty body as an empty object.
-        let body = self
-            .body
-            .strip_prefix("\u{feff}".as_bytes())
-            .unwrap_or(&self.body);
-        let body: &[u8] = if body.trim_ascii().is_empty() {
+        // An empty body stands for an empty object.
+        let body: &[u8] = if text.trim_ascii().is_empty() {
             b"{}"
         } else {
-            body
+            text.as_bytes()
         };
         parse_json(body).map_err(|cause| Problem::invalid(format!("invalid JSON body: {cause}")))
     }

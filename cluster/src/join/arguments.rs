@@ -1,7 +1,7 @@
 //! The command line of `leasehold join`.
 
 use std::fs::File;
-use std::io::{self, BufRead, BufReader};
+use std::io::{self, BufRead, Read};
 use std::net::IpAddr;
 use std::path::PathBuf;
 
@@ -10,6 +10,7 @@ use leasehold_common::exit::Failure;
 use leasehold_config::security::name;
 use leasehold_frontend::io::InterfaceName;
 use leasehold_proto_grpc::identity::Role;
+use leasehold_proto_grpc::text;
 use leasehold_proto_grpc::token::Token;
 
 use crate::setup::address::{HttpListen, parse_address, parse_http};
@@ -122,20 +123,31 @@ impl JoinCommand {
 
 /// Errors never quote the token.
 fn read_token(argument: &str) -> Result<Token, Failure> {
-    let text = match (argument, File::open(argument)) {
-        ("-", _) => first_line(io::stdin().lock()),
-        (text, Err(_)) if !text.contains(['/', '.']) => Ok(text.to_owned()),
-        (_, file) => file.map(BufReader::new).and_then(first_line),
+    let line = match (argument, File::open(argument)) {
+        ("-", _) => line_from_stdin(),
+        (token, Err(_)) if !token.contains(['/', '.']) => Ok(token.to_owned()),
+        (_, file) => file.and_then(line_from_file),
     };
-    let text =
-        text.map_err(|error| Failure::usage(format!("cannot read the token file: {error}")))?;
-
-    text.trim_start_matches('\u{feff}')
+    line.map_err(|error| Failure::usage(format!("cannot read the token file: {error}")))?
         .parse()
         .map_err(Failure::usage)
 }
 
-fn first_line(input: impl BufRead) -> io::Result<String> {
-    let mut line = String::new();
-    input.take(TOKEN_LEN_MAX).read_line(&mut line).map(|_| line)
+/// Does not wait for the end of the input, so that a token can be pasted into a terminal.
+fn line_from_stdin() -> io::Result<String> {
+    let mut bytes = Vec::new();
+    let mut input = io::stdin().lock().take(TOKEN_LEN_MAX);
+    input.read_until(b'\n', &mut bytes)?;
+    first_line(&bytes)
+}
+
+fn line_from_file(file: File) -> io::Result<String> {
+    let mut bytes = Vec::new();
+    file.take(TOKEN_LEN_MAX).read_to_end(&mut bytes)?;
+    first_line(&bytes)
+}
+
+fn first_line(bytes: &[u8]) -> io::Result<String> {
+    let decoded = text::decode(bytes)?;
+    Ok(decoded.text.lines().next().unwrap_or_default().to_owned())
 }

@@ -12,6 +12,7 @@ use leasehold_proto::v1;
 use leasehold_proto_grpc::files;
 use leasehold_proto_grpc::identity::Role;
 use leasehold_proto_grpc::signer::{SIGNER_FILE, signing_request};
+use leasehold_proto_grpc::text;
 use leasehold_proto_grpc::tls::{Material, TlsError, TlsFiles, key_hash};
 use leasehold_proto_grpc::token::Token;
 use rcgen::KeyPair;
@@ -102,7 +103,7 @@ impl<'t> Destination<'t> {
             };
         }
 
-        let text = fs::read_to_string(&file).map_err(|error| write_error(&file, &error))?;
+        let text = text::read_lossy(&file).map_err(|error| write_error(&file, &error))?;
         match self.material(*role) {
             _ if !text.contains(&format!("{role}/cert.pem")) => in_the_way(&file, move_away),
             Ok(old) if old.cas().iter().all(|ca| key_hash(ca) != Some(*ca_hash)) => in_the_way(

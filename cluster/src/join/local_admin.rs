@@ -3,7 +3,6 @@
 //! It is signed with the node's own `signer.pem`, so it needs no quorum and grants nothing that root did not have. A
 //! site with an offline CA has no signer, and so no such profile.
 
-use std::fs;
 use std::path::Path;
 
 use leasehold_client::LOCAL_ADMIN_MARKER;
@@ -11,6 +10,7 @@ use leasehold_common::exit::{ExitKind, Failure};
 use leasehold_proto::v1::StoreMember;
 use leasehold_proto_grpc::identity::{Identity, Role};
 use leasehold_proto_grpc::signer::{SIGNER_FILE, Signer};
+use leasehold_proto_grpc::text;
 use leasehold_proto_grpc::tls::{
     CertificateInfo, Material, SecurityConfig, TlsFiles, certificate_info,
 };
@@ -124,7 +124,7 @@ fn sign(node: &TlsFiles, key: &KeyPair) -> Result<(Identity, String), Failure> {
 }
 
 fn copy(from: &Path, to: &Path) -> Result<(), Failure> {
-    let text = fs::read_to_string(from)
+    let text = text::read_lossy(from)
         .map_err(|error| Failure::other(format!("cannot read {}: {error}", from.display())))?;
     write(to, &text)
 }

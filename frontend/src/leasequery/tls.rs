@@ -5,7 +5,8 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use leasehold_proto_grpc::tls::{TlsFiles, explain_pem, pem_text};
+use leasehold_proto_grpc::text;
+use leasehold_proto_grpc::tls::{TlsFiles, explain_pem};
 use rustls::crypto::CryptoProvider;
 use rustls::crypto::ring::default_provider;
 use rustls::pki_types::pem::{Error, PemObject};
@@ -20,11 +21,10 @@ const RECHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Reads all PEM items of type `T`. Fails if there are none.
 fn read_pem<T: PemObject>(file: &Path, expected: &str) -> Result<Vec<T>, String> {
-    let text = pem_text(
-        std::fs::read(file).map_err(|error| format!("cannot read {}: {error}", file.display()))?,
-    );
+    let text = text::read_lossy(file)
+        .map_err(|error| format!("cannot read {}: {error}", file.display()))?;
 
-    let items = match T::pem_slice_iter(&text).collect::<Result<Vec<T>, Error>>() {
+    let items = match T::pem_slice_iter(text.as_bytes()).collect::<Result<Vec<T>, Error>>() {
         Ok(items) if items.is_empty() => Err(Error::NoItemsFound),
         items => items,
     };
@@ -32,7 +32,7 @@ fn read_pem<T: PemObject>(file: &Path, expected: &str) -> Result<Vec<T>, String>
         format!(
             "{}: {}",
             file.display(),
-            explain_pem(&error, &text, expected)
+            explain_pem(&error, text.as_bytes(), expected)
         )
     })
 }

@@ -11,6 +11,7 @@ pub mod identity;
 pub mod members;
 pub mod process;
 pub mod signer;
+pub mod text;
 pub mod tls;
 pub mod token;
 pub mod unavailable;

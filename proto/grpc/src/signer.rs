@@ -16,6 +16,7 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use x509_parser::prelude::{FromDer, X509Certificate, X509CertificationRequest};
 
 use crate::identity::{Identity, Role, STORE_HOST_NAME};
+use crate::text;
 use crate::tls::{BACKDATE_SECS, Origin};
 
 /// The signer's certificate followed by its key. A store node looks for it next to its own certificate.
@@ -189,7 +190,7 @@ impl Signer {
             _ => {}
         }
 
-        let text = fs::read_to_string(path).map_err(|error| LoadSignerError::Unreadable {
+        let text = text::read_lossy(path).map_err(|error| LoadSignerError::Unreadable {
             path: path.to_owned(),
             error,
         })?;

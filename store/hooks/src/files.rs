@@ -1,23 +1,40 @@
 //! Reads the files that hold secrets and certificates.
 
+use std::fs::File;
 use std::io::Read;
 use std::path::Path;
 
-use leasehold_proto_grpc::tls::pem_text;
+use leasehold_proto_grpc::text::{self, DecodeError, Decoded};
 
 const FILE_LEN_MAX: u64 = 1 << 20;
 
-/// The file's text as UTF-8, without a byte order mark.
-pub(crate) fn read(file: &Path) -> Result<Vec<u8>, String> {
+/// Refuses invalid UTF-8, because replacing it would change the secret.
+pub(crate) fn read_secret(file: &Path) -> Result<String, String> {
+    let bytes = read(file)?;
+    let text = text::decode(&bytes).and_then(Decoded::exact);
+    Ok(text.map_err(|error| not_text(file, &error))?.into_owned())
+}
+
+/// Tolerates invalid UTF-8, which can be only in the remarks between the certificates.
+pub(crate) fn read_pem(file: &Path) -> Result<String, String> {
+    let bytes = read(file)?;
+    let decoded = text::decode(&bytes).map_err(|error| not_text(file, &error))?;
+    Ok(decoded.text.into_owned())
+}
+
+fn not_text(file: &Path, error: &DecodeError) -> String {
+    format!("{}: {error}", file.display())
+}
+
+fn read(file: &Path) -> Result<Vec<u8>, String> {
     let mut bytes = Vec::new();
-    match std::fs::File::open(file)
-        .and_then(|opened| opened.take(FILE_LEN_MAX + 1).read_to_end(&mut bytes))
+    match File::open(file).and_then(|opened| opened.take(FILE_LEN_MAX + 1).read_to_end(&mut bytes))
     {
         Err(error) => Err(format!("cannot read {}: {error}", file.display())),
         Ok(len) if len as u64 > FILE_LEN_MAX => Err(format!(
             "{} is larger than 1 MiB; check the path",
             file.display()
         )),
-        Ok(_) => Ok(pem_text(bytes)),
+        Ok(_) => Ok(bytes),
     }
 }

@@ -13,7 +13,7 @@ use rustls::{
 };
 
 use crate::config::WebhookConfig;
-use crate::files::read;
+use crate::files::read_pem;
 
 pub(crate) fn client_config(config: &WebhookConfig) -> Result<ClientConfig, String> {
     let provider = Arc::new(rustls::crypto::ring::default_provider());
@@ -35,7 +35,7 @@ pub(crate) fn client_config(config: &WebhookConfig) -> Result<ClientConfig, Stri
     };
 
     // A malformed file leaves the list empty, which is reported when the verifier is built.
-    let listed: Vec<_> = CertificateDer::pem_slice_iter(&read(ca)?)
+    let listed: Vec<_> = CertificateDer::pem_slice_iter(read_pem(ca)?.as_bytes())
         .collect::<Result<_, _>>()
         .unwrap_or_default();
     roots.add_parsable_certificates(listed.clone());

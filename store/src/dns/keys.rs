@@ -8,6 +8,7 @@ use std::time::Duration;
 use hickory_proto::rr::rdata::tsig::TsigAlgorithm;
 use hickory_proto::rr::{Name, TSigner};
 use leasehold_proto::time::LocalTime;
+use leasehold_proto_grpc::text;
 
 use crate::clock;
 
@@ -57,9 +58,8 @@ impl Keys {
             Ok(_) => {}
         }
 
-        let text =
-            String::from_utf8_lossy(&leasehold_proto_grpc::tls::pem_text(bytes)).into_owned();
-        Self::parse(&text).map_err(|(line, why)| error(Some(line), why.to_owned()))
+        let decoded = text::decode(&bytes).map_err(|why| error(None, why.to_string()))?;
+        Self::parse(&decoded.text).map_err(|(line, why)| error(Some(line), why.to_owned()))
     }
 
     pub(super) fn parse(text: &str) -> Result<Self, (usize, &'static str)> {
@@ -137,7 +137,7 @@ impl Keys {
 
 /// Splits the text into words, strings and braces with their line numbers, skipping comments and semicolons.
 fn tokenize(text: &str) -> Vec<(usize, &str)> {
-    let mut rest = text.trim_start_matches('\u{feff}');
+    let mut rest = text;
     let mut line = 1;
     let mut tokens = Vec::new();
     while let Some(first) = rest.chars().next() {

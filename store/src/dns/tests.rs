@@ -28,8 +28,7 @@ fn dhcid_matches_the_example_in_the_rfc() {
 fn keys_parse_as_in_bind_and_errors_hide_the_secret() {
     let key =
         "key \"Dhcp.\" {\r\n\talgorithm HMAC-SHA256; # why\r\n\tsecret \"c2Vj//8=\";\r\n};\r\n";
-    let two =
-        format!("\u{feff}// one\n{key}/* two */ key b{{secret \"AAAA\";algorithm hmac-sha512;}};");
+    let two = format!("// one\n{key}/* two */ key b{{secret \"AAAA\";algorithm hmac-sha512;}};");
     let keys = Keys::parse(&two).unwrap();
     assert_eq!(
         (keys.get("dhcp").unwrap().key(), keys.get("B.").is_some()),

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use hmac::{Hmac, Mac};
 use leasehold_proto::v1::Change;
+use leasehold_proto_grpc::text::{self, Decoded};
 use leasehold_store_formats::history::ChangeView;
 use sha2::Sha256;
 
@@ -98,17 +99,18 @@ impl LineWriter {
     }
 }
 
-/// Reads the secret as trimmed text, in whichever encoding an editor saved it.
+/// Reads the secret as trimmed text, so that it does not depend on how an editor saved it.
 fn read_key(path: &Path) -> Result<Hmac<Sha256>, HistoryError> {
     let unusable = |detail: String| HistoryError::Key {
         path: path.to_owned(),
         detail,
     };
-    let text = leasehold_proto_grpc::tls::pem_text(
-        std::fs::read(path).map_err(|error| unusable(error.to_string()))?,
-    );
+    let bytes = std::fs::read(path).map_err(|error| unusable(error.to_string()))?;
+    let text = text::decode(&bytes)
+        .and_then(Decoded::exact)
+        .map_err(|error| unusable(error.to_string()))?;
 
-    let secret = text.trim_ascii();
+    let secret = text.trim_ascii().as_bytes();
     if secret.len() < KEY_LEN_MIN {
         return Err(unusable(format!(
             "the key is shorter than {KEY_LEN_MIN} characters"

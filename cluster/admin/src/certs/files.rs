@@ -9,7 +9,7 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
 use leasehold_proto_grpc::files::{self, StagedFile};
-use leasehold_proto_grpc::tls::pem_text;
+use leasehold_proto_grpc::text;
 
 use super::error::CertsError;
 
@@ -113,11 +113,9 @@ pub(super) fn file_error(path: &Path) -> impl Fn(io::Error) -> CertsError {
     }
 }
 
-/// Reads a PEM file in any common text encoding. Lossy decoding is safe, because invalid bytes cannot be part of a
-/// PEM item.
+/// Reads a PEM file.
 pub(super) fn read(path: &Path) -> Result<String, CertsError> {
-    let bytes = fs::read(path).map_err(file_error(path))?;
-    Ok(String::from_utf8_lossy(&pem_text(bytes)).into_owned())
+    text::read_lossy(path).map_err(file_error(path))
 }
 
 fn write_and_sync(mut file: File, text: &str) -> io::Result<()> {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use csv::StringRecord;
-use leasehold_config::IDENTIFIER_KEYS;
+use leasehold_config::{IDENTIFIER_KEYS, spreadsheet};
 use leasehold_proto::types::did_you_mean;
 
 use super::records::{Records, trimmed};
@@ -164,12 +164,7 @@ pub(super) struct Header {
 
 /// Each of the first lines split by each possible separator, as (offset, separator, cells).
 pub(super) fn first_rows(text: &str) -> impl Iterator<Item = (usize, u8, StringRecord)> {
-    // A first line such as `sep=;` names the separator.
-    let named = text.trim_start_matches('"').as_bytes().get(..5);
-    let named =
-        named.filter(|start| start[..4].eq_ignore_ascii_case(b"sep=") && start[4].is_ascii());
-    let separators = named.map_or(&b",;\t|"[..], |start| &start[4..]);
-
+    let separators = spreadsheet::separators(text);
     let starts = std::iter::once(0)
         .chain(text.match_indices('\n').map(|(at, _)| at + 1))
         .take(LINES_MAX);
@@ -300,12 +295,8 @@ impl Header {
 
     /// Whether a row is this header again, as in joined exports.
     pub(super) fn is_repeated_by(&self, record: &StringRecord) -> bool {
-        // After a byte order mark, the first title keeps its quotation marks.
-        fn bare(title: &str) -> &str {
-            trimmed(title).trim_matches('"')
-        }
-        let titles = self.titles.iter().map(|title| bare(title));
-        record.iter().map(bare).eq(titles)
+        let titles = self.titles.iter().map(|title| trimmed(title));
+        record.iter().map(trimmed).eq(titles)
     }
 
     pub(super) fn new(record: &StringRecord) -> Self {

@@ -9,8 +9,7 @@ use std::path::Path;
 use csv::StringRecord;
 use leasehold_common::exit::Failure;
 use leasehold_common::output::brief;
-use leasehold_config::parser::spreadsheet_text;
-use leasehold_config::{HostNotation, host_cell};
+use leasehold_config::{HostNotation, host_cell, spreadsheet};
 use leasehold_model::network::Network;
 use leasehold_model::network::names::{check_hostname, correct_hostname};
 use leasehold_proto::v1;
@@ -45,7 +44,7 @@ pub fn read(path: &Path) -> Result<(String, bool), String> {
             BYTES_MAX >> 20
         ));
     }
-    spreadsheet_text(&bytes)
+    spreadsheet::decode(&bytes)
 }
 
 enum Layout {

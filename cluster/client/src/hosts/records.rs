@@ -67,7 +67,5 @@ impl<'t> Records<'t> {
 }
 
 pub(super) fn trimmed(cell: &str) -> &str {
-    cell.trim_matches(|c: char| {
-        c.is_whitespace() || matches!(c, '\u{feff}' | '\u{200b}' | '\u{1a}')
-    })
+    cell.trim_matches(|c: char| c.is_whitespace() || matches!(c, '\u{200b}' | '\u{1a}'))
 }

@@ -1,7 +1,7 @@
 //! Tests of CSV parsing and of the messages for pending reservations. The commands are tested in
 //! `cluster/tests/integration/admin_hosts.rs`.
 
-use leasehold_config::parser::spreadsheet_text;
+use leasehold_config::spreadsheet;
 use leasehold_config::{HostNotation, NetworkConfig};
 use leasehold_proto::v1;
 
@@ -10,7 +10,7 @@ use super::{columns, row, waits};
 
 /// Returns the hosts, errors and warnings for a file.
 fn read(bytes: impl AsRef<[u8]>) -> (Vec<v1::Host>, Vec<String>, Vec<String>) {
-    let (text, is_guessed) = spreadsheet_text(bytes.as_ref()).unwrap();
+    let (text, is_guessed) = spreadsheet::decode(bytes.as_ref()).unwrap();
     let mut reader = HostReader::new(&text, is_guessed).unwrap();
     let mut notation = HostNotation::new(&[]);
 
@@ -94,7 +94,10 @@ fn csv_variants_parse_to_same_host() {
             .encode_utf16()
             .flat_map(u16::to_le_bytes)
             .collect(),
-        plain.encode_utf16().flat_map(u16::to_be_bytes).collect(),
+        format!("\u{feff}{plain}")
+            .encode_utf16()
+            .flat_map(u16::to_be_bytes)
+            .collect(),
         [b"B\xfcro\n", plain.as_bytes()].concat(),
     ];
     for form in forms.into_iter().map(String::into_bytes).chain(encoded) {

@@ -95,12 +95,15 @@ impl NetworkConfig {
 
     /// Like [`Self::check_text`], for a main file followed by all the files that it includes.
     pub fn check_files(files: &[v1::SourceFile]) -> Result<Checked<Self>, ConfigErrors> {
-        let mut files = files.iter().map(|file| {
-            Source::new(
-                Path::new(&file.name),
-                file.text.trim_start_matches('\u{feff}'),
-            )
-        });
+        let mut sources = Vec::new();
+        for file in files {
+            // A caller may have left the file's byte order mark in the text.
+            let path = Path::new(&file.name);
+            let source = Source::decode(path, file.text.as_bytes());
+            sources.push(source.map_err(|error| ConfigErrors::for_file(path, error.to_string()))?);
+        }
+
+        let mut files = sources.into_iter();
         let main = files.next().ok_or_else(|| {
             ConfigErrors::for_file(Path::new("files"), "must list at least one file".to_owned())
         })?;

@@ -25,5 +25,6 @@ pub use json::is_json;
 pub(crate) use merge::parse_merged;
 pub use outline::Shape;
 pub use problems::{Checked, Problems};
-pub use source::{BYTES_MAX, Source, spreadsheet_text};
+pub(crate) use source::normalize_newlines;
+pub use source::{BYTES_MAX, Source};
 pub use syntax::{check_upload_size, parse, uploaded_text};

@@ -1,14 +1,14 @@
-//! Decodes configuration files, handling byte order marks, UTF-16 and all line endings.
+//! The text of a configuration file, and the lines of offsets in it.
 //!
-//! Invalid bytes could be from any code page, so their positions are recorded instead of guessing. Outside comments
-//! they are an error ([`super::syntax::parse`]).
+//! Invalid UTF-8 could be from any code page, so its positions are recorded instead of guessing. Outside comments it
+//! is an error ([`super::syntax::parse`]).
 
 use std::cell::{OnceCell, RefCell};
 use std::fs::File;
 use std::io::Read;
 use std::path::{Path, PathBuf};
 
-use encoding_rs::{Encoding, UTF_8, UTF_16BE, UTF_16LE, WINDOWS_1252};
+use leasehold_proto_grpc::text::{self, DecodeError};
 
 use crate::error::{ConfigError, ConfigErrors};
 
@@ -20,8 +20,8 @@ pub const BYTES_MAX: u64 = 64 << 20;
 pub struct Source {
     pub path: PathBuf,
     pub text: String,
-    /// The offset and first byte of each run of invalid UTF-8, replaced by U+FFFD in `text`.
-    pub(super) undecoded: Vec<(usize, u8)>,
+    /// The offsets at which invalid UTF-8 was replaced by U+FFFD in `text`.
+    pub(super) undecoded: Vec<usize>,
     /// The warnings of all readers so far.
     pub warnings: RefCell<Vec<ConfigError>>,
     /// Newline offsets, computed on first use. Cached because every line may have an error.
@@ -45,6 +45,23 @@ impl Source {
             included: OnceCell::new(),
             start: 0,
         }
+    }
+
+    /// Decodes the contents of a file. `path` is only used in errors.
+    pub(crate) fn decode(path: &Path, bytes: &[u8]) -> Result<Self, DecodeError> {
+        let decoded = text::decode(bytes)?;
+        let text = normalize_newlines(decoded.text.into_owned());
+
+        let mut undecoded = Vec::new();
+        if decoded.is_lossy {
+            let replaced = text.match_indices(char::REPLACEMENT_CHARACTER);
+            undecoded.extend(replaced.map(|(at, _)| at));
+        }
+        Ok(Self {
+            text,
+            undecoded,
+            ..Self::new(path, "")
+        })
     }
 
     pub fn read(path: &Path) -> Result<Self, ConfigErrors> {
@@ -84,15 +101,13 @@ impl Source {
                 "the file exceeds the {} MiB limit for configuration files",
                 BYTES_MAX >> 20
             )),
-            Ok(_) => decode(&bytes),
+            Ok(_) => Self::decode(path, &bytes).map_err(|error| error.to_string()),
         };
 
-        let (text, undecoded) = decoded.map_err(|message| ConfigErrors::for_file(path, message))?;
+        let source = decoded.map_err(|message| ConfigErrors::for_file(path, message))?;
         Ok(Self {
-            text,
-            undecoded,
             is_local: true,
-            ..Self::new(path, "")
+            ..source
         })
     }
 
@@ -148,99 +163,15 @@ impl Source {
     }
 
     /// The error message for an invalid UTF-8 sequence.
-    pub(super) fn undecoded_message(&self, at: usize, byte: u8) -> String {
+    pub(super) fn undecoded_message(&self, at: usize) -> String {
         let (start, _) = self.line_at(at);
         let column = 1 + self.text[start..at].chars().count();
-        let (character, ..) = WINDOWS_1252.decode(std::slice::from_ref(&byte));
-        format!(
-            "invalid UTF-8: byte 0x{byte:02x} in column {column} (`{character}` if the encoding is \
-             Windows-1252); save the file as UTF-8"
-        )
+        format!("invalid UTF-8 in column {column}; save the file as UTF-8")
     }
 }
 
-/// Decoded text and the positions of invalid UTF-8.
-pub(super) type Decoded = (String, Vec<(usize, u8)>);
-
-pub(super) fn decode(bytes: &[u8]) -> Result<Decoded, String> {
-    decode_with(bytes, utf_8)
-}
-
-/// `not_unicode` decodes a file that is neither UTF-16 nor valid UTF-8.
-fn decode_with(
-    bytes: &[u8],
-    not_unicode: impl FnOnce(&[u8]) -> Decoded,
-) -> Result<Decoded, String> {
-    // Check UTF-32 first, because its little-endian BOM starts with that of UTF-16.
-    if bytes.starts_with(&[0xff, 0xfe, 0, 0]) || bytes.starts_with(&[0, 0, 0xfe, 0xff]) {
-        return Err("UTF-32 is not supported; save the file as UTF-8".to_owned());
-    }
-
-    let (encoding, body) = match Encoding::for_bom(bytes) {
-        Some((encoding, bom_len)) => (encoding, &bytes[bom_len..]),
-        None => (detect_encoding(bytes), bytes),
-    };
-    let (text, undecoded) = if encoding == UTF_8 {
-        match str::from_utf8(body) {
-            Ok(text) => (text.to_owned(), Vec::new()),
-            Err(_) => not_unicode(body),
-        }
-    } else {
-        let text = encoding.decode_without_bom_handling_and_without_replacement(body);
-        let broken = || format!("invalid {}; save the file as UTF-8", encoding.name());
-        (text.ok_or_else(broken)?.into_owned(), Vec::new())
-    };
-
-    if let Some(at) = text.find('\0') {
-        let line = 1 + text[..at].matches('\n').count();
-        return Err(format!("not a text file: line {line} contains a NUL byte"));
-    }
-    Ok((normalize_newlines(text), undecoded))
-}
-
-/// Decodes a spreadsheet export. The flag is set if it was not valid Unicode and was read as Windows-1252.
-pub fn spreadsheet_text(bytes: &[u8]) -> Result<(String, bool), String> {
-    // The signatures of ZIP archives (such as .xlsx) and of OLE files (such as .xls).
-    if bytes.starts_with(b"PK\x03\x04") || bytes.starts_with(&[0xd0, 0xcf, 0x11, 0xe0]) {
-        return Err("workbooks and archives are not supported; save the sheet as CSV".to_owned());
-    }
-
-    let mut is_guessed = false;
-    let (text, _) = decode_with(bytes, |_| {
-        is_guessed = true;
-        (WINDOWS_1252.decode(bytes).0.into_owned(), Vec::new())
-    })?;
-    Ok((text, is_guessed))
-}
-
-/// Detects the encoding of a file without a BOM. A configuration starts with an ASCII character and contains no NUL,
-/// so a zero byte next to the first character means UTF-16.
-fn detect_encoding(bytes: &[u8]) -> &'static Encoding {
-    match bytes {
-        [0, second, ..] if *second != 0 => UTF_16BE,
-        [first, 0, ..] if *first != 0 => UTF_16LE,
-        _ => UTF_8,
-    }
-}
-
-fn utf_8(bytes: &[u8]) -> Decoded {
-    let mut text = String::with_capacity(bytes.len());
-    let mut undecoded = Vec::new();
-    for chunk in bytes.utf8_chunks() {
-        text.push_str(chunk.valid());
-        if let Some(first) = chunk.invalid().first() {
-            // Record only the start of a run of invalid bytes.
-            if undecoded.is_empty() || !chunk.valid().is_empty() {
-                undecoded.push((text.len(), *first));
-            }
-            text.push(char::REPLACEMENT_CHARACTER);
-        }
-    }
-    (text, undecoded)
-}
-
-/// Replaces lone carriage returns (old Macs, some exports) with newlines, preserving offsets.
-fn normalize_newlines(text: String) -> String {
+/// Replaces lone carriage returns (old Macs, some exports) with newlines.
+pub(crate) fn normalize_newlines(text: String) -> String {
     if text.split('\r').skip(1).all(|rest| rest.starts_with('\n')) {
         return text;
     }

@@ -9,7 +9,7 @@ use toml::de::{DeTable, DeValue};
 use toml_parser::lexer::TokenKind;
 
 use super::problems::{Problems, Size};
-use super::source::{Source, decode};
+use super::source::Source;
 use super::{confusables, duplicates, json};
 
 /// The TOML parser needs about 100 bytes of memory per token and 1 KiB per table. The largest valid network, with
@@ -111,11 +111,11 @@ pub(super) fn parse_file<'s>(
         parse_toml(source, report)?
     };
 
-    for (at, byte) in undecoded_values(source, table.get_ref())
+    for at in undecoded_values(source, table.get_ref())
         .into_iter()
         .take(PRINTED_MAX)
     {
-        report(at, SyntaxError::NotUtf8(source.undecoded_message(at, byte)));
+        report(at, SyntaxError::NotUtf8(source.undecoded_message(at)));
     }
     Some(table)
 }
@@ -158,13 +158,13 @@ fn parse_toml(
 /// Looks for invalid UTF-8, a Markdown fence or a confusable character in the line.
 fn cause(source: &Source, offset: usize, format: &str) -> Option<SyntaxError> {
     let (start, line) = source.line_at(offset);
-    let first = source.undecoded.partition_point(|(at, _)| *at < start);
-    if let Some((at, byte)) = source
+    let first = source.undecoded.partition_point(|at| *at < start);
+    if let Some(at) = source
         .undecoded
         .get(first)
-        .filter(|(at, _)| *at <= start + line.len())
+        .filter(|at| **at <= start + line.len())
     {
-        return Some(SyntaxError::NotUtf8(source.undecoded_message(*at, *byte)));
+        return Some(SyntaxError::NotUtf8(source.undecoded_message(*at)));
     }
 
     if line.trim_start().starts_with("```") {
@@ -180,19 +180,19 @@ fn cause(source: &Source, offset: usize, format: &str) -> Option<SyntaxError> {
 }
 
 /// Finds invalid UTF-8 in keys and values. It is harmless in comments.
-fn undecoded_values(source: &Source, root: &DeTable<'_>) -> Vec<(usize, u8)> {
+fn undecoded_values(source: &Source, root: &DeTable<'_>) -> Vec<usize> {
     let mut found = Vec::new();
     if source.undecoded.is_empty() {
         return found;
     }
 
     let mut scan = |text: &str, span: std::ops::Range<usize>| {
-        let first = source.undecoded.partition_point(|(at, _)| *at < span.start);
-        if let Some(&(at, byte)) = source.undecoded.get(first)
+        let first = source.undecoded.partition_point(|at| *at < span.start);
+        if let Some(&at) = source.undecoded.get(first)
             && span.contains(&at)
             && text.contains(char::REPLACEMENT_CHARACTER)
         {
-            found.push((at, byte));
+            found.push(at);
         }
     };
 
@@ -217,18 +217,16 @@ fn undecoded_values(source: &Source, root: &DeTable<'_>) -> Vec<(usize, u8)> {
 
 /// Decodes an uploaded file. As with [`Source::read`], invalid UTF-8 is tolerated only in comments.
 pub fn uploaded_text(bytes: &[u8]) -> Result<String, String> {
-    let (text, undecoded) = decode(bytes)?;
-    check_upload_size([text.as_str()])?;
-    if undecoded.is_empty() {
-        return Ok(text);
+    let source = Source::decode(Path::new(""), bytes).map_err(|error| error.to_string())?;
+    check_upload_size([source.text.as_str()])?;
+    if source.undecoded.is_empty() {
+        return Ok(source.text);
     }
 
-    let mut source = Source::new(Path::new(""), &text);
-    source.undecoded = undecoded;
     let problems = Problems::new(&source);
     parse(&problems);
     match problems.first_undecoded() {
         Some(error) => Err(format!("line {}: {}", error.line, error.message)),
-        None => Ok(text),
+        None => Ok(source.text),
     }
 }

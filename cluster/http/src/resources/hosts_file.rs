@@ -11,7 +11,6 @@ use leasehold_client::hosts::{
 };
 use leasehold_client::model::HostReservation;
 use leasehold_common::output::LISTED_MAX;
-use leasehold_config::parser::spreadsheet_text;
 use leasehold_proto::v1;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -179,7 +178,8 @@ async fn import(call: Call) -> Result<impl IntoResponse, Problem> {
     };
 
     let work = move || -> Result<HostImport, Problem> {
-        let (text, is_guessed) = spreadsheet_text(&body).map_err(Problem::invalid)?;
+        let (text, is_guessed) =
+            leasehold_config::spreadsheet::decode(&body).map_err(Problem::invalid)?;
         check_lines(&text)?;
 
         let import =

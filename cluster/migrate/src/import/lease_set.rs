@@ -6,7 +6,7 @@ use std::io::Read;
 use std::path::Path;
 
 use leasehold_common::output::{self, LISTED_MAX, PRINTED_MAX};
-use leasehold_config::parser::spreadsheet_text;
+use leasehold_config::spreadsheet;
 use leasehold_proto::types::{Duid, IaKind, Prefix};
 use leasehold_proto::v1;
 
@@ -71,7 +71,7 @@ pub(in crate::import) fn read_text(path: &Path) -> Result<String, String> {
         )));
     }
 
-    spreadsheet_text(&bytes)
+    spreadsheet::decode(&bytes)
         .map(|(text, _)| text)
         .map_err(with_path)
 }

@@ -44,8 +44,6 @@ fn encoding_and_line_endings_do_not_matter() {
                 "UTF-16 big-endian with a BOM",
                 utf_16(&with_bom, u16::to_be_bytes),
             ),
-            ("UTF-16 little-endian", utf_16(text, u16::to_le_bytes)),
-            ("UTF-16 big-endian", utf_16(text, u16::to_be_bytes)),
             ("CRLF", text.replace('\n', "\r\n").into_bytes()),
             ("CR", text.replace('\n', "\r").into_bytes()),
             (
@@ -70,7 +68,6 @@ fn encoding_and_line_endings_do_not_matter() {
 #[test]
 fn unreadable_file_error_explains_cause() {
     let network = |from: &str, to: &str| NETWORK.replacen(from, to, 1).into_bytes();
-    let code_page = "invalid UTF-8: byte 0xfc in column 11 (`ü` if the encoding is Windows-1252); save the file as UTF-8";
     let in_value = [
         b"[admin]\nstore = [\"b\xfcro:7001\"]\n" as &[u8],
         b"[tls]\nca=\"a\"\ncert=\"b\"\nkey=\"c\"\n",
@@ -79,7 +76,7 @@ fn unreadable_file_error_explains_cause() {
     assert!(
         read(&in_value)
             .unwrap_err()
-            .contains(&format!("2: {}", code_page.replace("11", "12"))),
+            .contains("2: invalid UTF-8 in column 12; save the file as UTF-8"),
         "{:?}",
         read(&in_value)
     );
@@ -113,17 +110,22 @@ fn unreadable_file_error_explains_cause() {
             network("delegated_length = 56", "delegated_length = \"56\""),
             "pool[2].delegated_length: must be an integer, not a string; write 56 without quotes",
         ),
+        (b"\xff\xfe\0\0[\0\0\0".to_vec(), "UTF-32"),
         (
-            b"\xff\xfe\0\0[\0\0\0".to_vec(),
-            "UTF-32 is not supported; save the file as UTF-8",
+            utf_16(NETWORK, u16::to_le_bytes),
+            "UTF-16 without a byte order mark; save it as UTF-8 text",
+        ),
+        (
+            utf_16(NETWORK, u16::to_be_bytes),
+            "UTF-16 without a byte order mark; save it as UTF-8 text",
         ),
         (
             b"[admin]\nstore = \"\0\"\n".to_vec(),
-            "not a text file: line 2 contains a NUL byte",
+            "line 2 contains a NUL byte",
         ),
         (
             b"\x1f\x8b\x08\0\0\0\0\0\0\x03".to_vec(),
-            "not a text file: line 1 contains a NUL byte",
+            "line 1 contains a NUL byte, so this is binary data",
         ),
     ] {
         let message = read(&bytes).unwrap_err();

@@ -24,13 +24,14 @@ use serde::{Deserialize, Serialize};
 
 use super::error::{FileKind, TlsError, content_error, explain};
 use super::origin::RevokedBefore;
-use super::pem::{explain_pem, pem_text, read_pem_items};
+use super::pem::{explain_pem, read_pem_items};
 use super::revocation;
 use super::verify::{
     CertificateInfo, ClientIdentityVerifier, ExpectedServer, ServerIdentityVerifier,
     certificate_info, key_hash, parsed, root_subject,
 };
 use crate::identity::Identity;
+use crate::text;
 
 /// The ALPN name of the join exchange.
 pub(super) const JOIN_PROTOCOL: &[u8] = b"leasehold-join";
@@ -378,11 +379,12 @@ pub(super) fn load_key(
     let mut bytes = Vec::new();
     file.read_to_end(&mut bytes).map_err(failed)?;
 
-    let text = pem_text(bytes);
-    let key = PrivateKeyDer::from_pem_slice(&text).map_err(|error| TlsError::Content {
+    let decoded = text::decode(&bytes).map_err(|error| failed(error.into()))?;
+    let text = decoded.text.as_bytes();
+    let key = PrivateKeyDer::from_pem_slice(text).map_err(|error| TlsError::Content {
         what: FileKind::Key,
         path: path.to_owned(),
-        detail: explain_pem(&error, &text, "private key"),
+        detail: explain_pem(&error, text, "private key"),
     })?;
 
     // Check permissions after parsing, because they matter only if the file is a key.

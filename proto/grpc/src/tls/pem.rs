@@ -1,4 +1,4 @@
-//! Tolerant decoding of PEM files, and their error messages.
+//! Reads PEM files, and explains what is wrong with them.
 //!
 //! A file may contain a key, so errors quote nothing but the label of its first item (SEC-07).
 
@@ -7,32 +7,10 @@ use std::path::Path;
 use rustls::pki_types::pem::{Error, PemObject};
 
 use super::error::{FileKind, TlsError};
+use crate::text;
 
 /// Maximum length of a PEM label quoted in an error.
 const LABEL_LEN_MAX: usize = 32;
-
-/// Decodes a UTF-16 code unit in a particular byte order.
-type UnitDecoder = fn([u8; 2]) -> u16;
-
-/// Strips a byte order mark and converts from UTF-16, both of which editors may introduce. PEM is ASCII, so a zero
-/// byte identifies unmarked UTF-16.
-#[must_use]
-pub fn pem_text(bytes: Vec<u8>) -> Vec<u8> {
-    let (rest, unit): (&[u8], UnitDecoder) = match &bytes[..] {
-        [0xEF, 0xBB, 0xBF, rest @ ..] => return rest.to_vec(),
-        [0xFF, 0xFE, rest @ ..] => (rest, u16::from_le_bytes),
-        [0xFE, 0xFF, rest @ ..] => (rest, u16::from_be_bytes),
-        [1..=255, 0, ..] => (&bytes, u16::from_le_bytes),
-        [0, 1..=255, ..] => (&bytes, u16::from_be_bytes),
-        _ => return bytes,
-    };
-
-    let units: Vec<u16> = rest
-        .chunks_exact(2)
-        .map(|pair| unit([pair[0], pair[1]]))
-        .collect();
-    String::from_utf16_lossy(&units).into_bytes()
-}
 
 /// Explains why a PEM file lacks the expected item, and how to fix it.
 #[must_use]
@@ -63,19 +41,18 @@ pub(super) fn read_pem_items<T: PemObject>(
     path: &Path,
     kind: &str,
 ) -> Result<Vec<T>, TlsError> {
-    let read = std::fs::read(path);
-    let text = pem_text(read.map_err(|source| TlsError::Read {
+    let text = text::read_lossy(path).map_err(|source| TlsError::Read {
         what,
         path: path.to_owned(),
         source,
-    })?);
+    })?;
 
     let unusable = |error: Error| TlsError::Content {
         what,
         path: path.to_owned(),
-        detail: explain_pem(&error, &text, kind),
+        detail: explain_pem(&error, text.as_bytes(), kind),
     };
-    let items = T::pem_slice_iter(&text)
+    let items = T::pem_slice_iter(text.as_bytes())
         .collect::<Result<Vec<_>, _>>()
         .map_err(unusable)?;
     if items.is_empty() {

@@ -48,7 +48,10 @@ enum NoResponse {
 
 impl Client {
     pub(crate) fn open(config: &RadiusConfig, timeout: Duration) -> Result<Self, String> {
-        let secret = files::read(&config.secret_file)?.trim_ascii().to_vec();
+        let secret = files::read_secret(&config.secret_file)?
+            .trim_ascii()
+            .as_bytes()
+            .to_vec();
         if secret.is_empty() || secret.iter().any(|byte| b"\r\n".contains(byte)) {
             return Err(format!(
                 "{}: expected one line with the shared secret",

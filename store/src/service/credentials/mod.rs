@@ -8,7 +8,6 @@ mod renewal;
 mod tokens;
 
 use std::collections::BTreeSet;
-use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -18,7 +17,8 @@ use leasehold_proto_grpc::forward::Principal;
 use leasehold_proto_grpc::identity::{Identity, PeerInfo, Role, require_role};
 use leasehold_proto_grpc::services::credentials_server::Credentials;
 use leasehold_proto_grpc::signer::{SIGNER_FILE, Signer};
-use leasehold_proto_grpc::tls::{MutualTls, Security, pem_text};
+use leasehold_proto_grpc::text;
+use leasehold_proto_grpc::tls::{MutualTls, Security};
 use leasehold_store_core::machine::{Command, CredentialRefusal, Outcome};
 use tonic::{Request, Response, Status};
 
@@ -353,9 +353,8 @@ fn principal<T>(request: &Request<T>) -> Option<&Principal> {
 
 /// Reads a PEM file without any key that an operator has bundled with it.
 fn read_public(path: &Path) -> Result<String, Status> {
-    let bytes = fs::read(path)
+    let text = text::read_lossy(path)
         .map_err(|error| Status::unavailable(format!("cannot read {}: {error}", path.display())))?;
-    let text = String::from_utf8_lossy(&pem_text(bytes)).into_owned();
     let items = text
         .split("-----BEGIN ")
         .skip(1)

@@ -73,7 +73,7 @@ fn files_are_checked(viewer: &Client) {
             .expect(200)
     };
     let utf16 = Vec::from_iter(
-        NETWORK
+        format!("\u{feff}{NETWORK}")
             .replace("::53", "::54")
             .encode_utf16()
             .flat_map(u16::to_le_bytes),

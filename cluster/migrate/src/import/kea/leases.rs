@@ -4,6 +4,7 @@ use std::net::Ipv6Addr;
 use std::path::{Path, PathBuf};
 
 use leasehold_common::output;
+use leasehold_config::spreadsheet;
 use leasehold_proto::types::{IaKind, Prefix};
 
 use super::database::{Database, Dialect};
@@ -163,22 +164,28 @@ struct Header<'t> {
 impl<'t> Header<'t> {
     /// Finds the first row with all required columns, or else the closest one. `None` if there are no rows.
     fn find(text: &'t str) -> Option<Self> {
-        let candidates = rows(text).take(SEARCHED_MAX).map(|(number, line)| {
-            let separator = line.chars().find(|c| ",;\t|".contains(*c)).unwrap_or(',');
-            let titles: Vec<&str> = cells(line, separator).collect();
-            let indexes = COLUMNS.map(|column| {
-                titles
-                    .iter()
-                    .position(|title| title.eq_ignore_ascii_case(column))
-            });
-            Self {
-                number,
-                line,
-                separator,
-                indexes,
-            }
+        let separators = spreadsheet::separators(text);
+        let candidates = rows(text).take(SEARCHED_MAX).flat_map(|(number, line)| {
+            separators
+                .iter()
+                .map(move |separator| Self::new(number, line, char::from(*separator)))
         });
         candidates.min_by_key(|header| header.missing().count())
+    }
+
+    fn new(number: usize, line: &'t str, separator: char) -> Self {
+        let titles: Vec<&str> = cells(line, separator).collect();
+        let indexes = COLUMNS.map(|column| {
+            titles
+                .iter()
+                .position(|title| title.eq_ignore_ascii_case(column))
+        });
+        Self {
+            number,
+            line,
+            separator,
+            indexes,
+        }
     }
 
     fn missing(&self) -> impl Iterator<Item = &'static str> {

@@ -207,20 +207,26 @@ fn bom_and_utf16_are_accepted_and_truncation_is_reported() {
     let utf16 = |text: &str, unit: fn(u16) -> [u8; 2]| {
         text.encode_utf16().flat_map(unit).collect::<Vec<u8>>()
     };
-    for form in 0..4 {
+    for form in 0..3 {
         for (path, text) in paths.iter().zip(&good) {
             let marked = format!("\u{feff}{text}");
             let saved = match form {
                 0 => marked.into_bytes(),
                 1 => utf16(&marked, u16::to_le_bytes),
-                2 => utf16(&marked, u16::to_be_bytes),
-                _ => utf16(text, u16::to_le_bytes),
+                _ => utf16(&marked, u16::to_be_bytes),
             };
             fs::write(path, saved).unwrap();
         }
         assert_eq!(Material::load(&files).unwrap().identity().name(), "s");
     }
     for (path, text) in paths.iter().zip(&good) {
+        fs::write(path, utf16(text, u16::to_le_bytes)).unwrap();
+        let error = Material::load(&files).unwrap_err().to_string();
+        assert!(
+            error.contains("UTF-16 without a byte order mark"),
+            "{error}"
+        );
+
         fs::write(path, &text[..text.len() / 2]).unwrap();
         let error = Material::load(&files).unwrap_err().to_string();
         assert!(
