@@ -380,16 +380,6 @@ fn log_network(engine: &Engine) {
         "loaded the network configuration"
     );
 
-    if !network.merge_warnings().is_empty() {
-        // Log reference: Clients can receive more vendor sub-options than from release 0.2.0.
-        // `leasehold config check` lists the scopes. Set `merge_vendor_options` under `[server]`.
-        tracing::warn!(
-            event = "vendor_options_merged",
-            "vendor options are merged across scopes, unlike in release 0.2.0; set \
-             `merge_vendor_options` under [server] to confirm or disable this"
-        );
-    }
-
     let me = engine.frontend();
     if !is_in_relationship(network, me) {
         // Log reference: This frontend is not in any relationship and cannot serve clients.

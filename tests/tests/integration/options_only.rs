@@ -83,11 +83,7 @@ fn site_without_pools_serves_options_and_is_healthy() {
             .ok_or(response)
     });
 
-    check_contains(
-        apply(&cluster, "", pair),
-        "host h: vendor options are merged",
-    )
-    .unwrap();
+    apply(&cluster, "", pair);
     until(&mut cluster, "a warning about the link", |cluster| {
         check_contains(
             format!("{:?}", admin(cluster, &["status"])),

@@ -30,7 +30,6 @@ pub use dictionary::{
 };
 pub use encode::{CountError, DomainNameError, encode, encode_name};
 pub use error::{OptionError, PathError, Step, ValueError};
-pub(crate) use scope::sub_options;
 pub use scope::{OptionValue, Options, inherit_data, stored_options};
 pub use unset::check_path;
 pub use value::{HexError, Value, format_bytes, parse_bytes};

@@ -70,10 +70,6 @@ impl Options {
         })
     }
 
-    pub(crate) fn unsets(&self, key: (u16, u32), sub_option: Option<u16>) -> bool {
-        self.unset.iter().any(|path| path.covers(key, sub_option))
-    }
-
     /// Adds what this scope inherits from one of lower precedence. An overridden option stays forced. `merge` is the
     /// setting `merge_vendor_options`. Computed options are not inherited; evaluate them first.
     #[must_use]

@@ -335,11 +335,7 @@ impl AdminService {
             if let Some(old) = old {
                 check_store_hosts(&old, &hosts, &concrete, &renumbered)?;
             }
-            Ok([
-                accepted.host_warnings(hosts.iter()),
-                accepted.hostname_warnings(hosts.iter()),
-            ]
-            .concat())
+            Ok(accepted.hostname_warnings(hosts.iter()))
         })
         .await
     }

@@ -1,4 +1,4 @@
-//! Switching off inherited options, and the warning about merged vendor options.
+//! Switching off inherited options.
 
 use super::*;
 
@@ -73,41 +73,4 @@ fn only_configurable_options_can_be_unset() {
     }
     assert!(errors(&format!("options.dns_servers = []\n{MINIMAL}")).contains("is empty"));
     read(&with("flag = true").replace("flag", "unset"));
-}
-
-#[test]
-fn warns_where_merging_changes_vendor_options() {
-    let own = "vendor_options.9.1 = 'a'";
-    let client =
-        |kind| format!("[[{kind}]]\nname = 'c'\nduid = '00030001020000000001'\noptions.{own}\n");
-    let pool = with("").replace("[auto]", &format!("options.{own}\n[auto]"));
-    for text in [
-        with(own),
-        pool,
-        with("") + &client("class"),
-        with("") + &client("host"),
-    ] {
-        assert!(
-            warnings(&text).contains("sub-option 2 of enterprise 9"),
-            "{text}"
-        );
-        for merge in [true, false] {
-            assert_eq!(
-                warnings(&format!("server.merge_vendor_options = {merge}\n{text}")),
-                ""
-            );
-        }
-    }
-    for link in [
-        "vendor_options.9.offset = 1",
-        "vendor_options.8.1 = 'a'",
-        &format!("{own}, unset = ['17.9']"),
-    ] {
-        assert_eq!(warnings(&with(link)), "");
-    }
-    let stored = read(&(with("") + &client("host"))).network.hosts;
-    assert_eq!(
-        read(&with("")).network.host_warnings(stored.iter()).len(),
-        1
-    );
 }

@@ -148,16 +148,6 @@ pub(super) fn import(settings: &Settings) -> Result<Imported, String> {
     }
 
     head.append(&mut tables);
-    if head
-        .iter()
-        .filter(|table| table.options.contains_key("vendor_options"))
-        .count()
-        > 1
-    {
-        head.insert(0, Table::new("[server]"));
-        head[0].set("merge_vendor_options", true);
-    }
-
     head.push(finish::relationship(
         "dhcpd",
         settings,

@@ -75,7 +75,7 @@ fn blocks_become_links_pools_classes_and_hosts() {
     let modem_options = &network.classes[0].options.as_ref().unwrap().options[0].data;
     assert!(
         modem_options == b"\0\0\x11\x8b\0\x21\0\x09modem.cfg"
-            && network.merge_vendor_options == Some(true)
+            && network.merge_vendor_options.is_none()
     );
     let relationship = &network.relationships[0];
     assert_eq!(

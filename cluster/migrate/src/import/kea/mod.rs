@@ -126,16 +126,6 @@ pub(super) fn import(settings: &Settings) -> Result<Imported, String> {
     head.append(&mut tables);
     head.push(relationship);
 
-    if head
-        .iter()
-        .filter(|table| table.options.contains_key("vendor_options"))
-        .count()
-        > 1
-        && let Some(table) = head.iter_mut().find(|table| table.kind() == "server")
-    {
-        table.set("merge_vendor_options", true);
-    }
-
     let (text, hosts) = finish::render(settings, [&first, &rest], head, &origins, &mut report);
     verdicts::collect(server, "", "", &mut report.entries);
     if let node::Json::Map(members) = &root.value {

@@ -16,7 +16,6 @@ mod pools;
 mod relationships;
 mod strict_options;
 mod unusable;
-mod vendor_merge;
 
 #[cfg(test)]
 mod tests;
@@ -158,7 +157,6 @@ impl Network {
     pub fn warnings(&self) -> Vec<NetworkError> {
         [
             strict_options::warnings(&self.wire),
-            self.merge_warnings(),
             expressions::warnings(self),
             unusable::warnings(self),
             names::warnings(self),
