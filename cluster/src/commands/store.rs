@@ -48,8 +48,7 @@ pub(crate) struct StoreCommand {
     without_waiting: bool,
     /// Confirm that the network configuration and host reservations have not changed since the backup was taken.
     ///
-    /// Host reservations then work immediately, even if no frontend survived. With frontends of release 0.2.0, this
-    /// also confirms that no second instance of one has been started.
+    /// Host reservations then work immediately, even if no frontend survived.
     #[arg(long, requires = "restore", conflicts_with = "without_waiting")]
     same_network: bool,
 }

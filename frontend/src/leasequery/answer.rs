@@ -153,7 +153,7 @@ impl ResponseEncoder<'_> {
             }
         }
 
-        // Leases written by the first release lack the relay's address.
+        // A stored lease may lack the relay's address.
         let source = <[u8; 16]>::try_from(&relay.source_address[..]).unwrap_or_default();
         if !self.includes_option(opt::LQ_RELAY_DATA) {
             return Ok(());

@@ -83,7 +83,7 @@ impl NetworkReader {
         let dictionary = self.dictionary.as_ref()?;
 
         let mut unset = Vec::new();
-        // Earlier releases allowed a custom option of this name.
+        // A stored network may define a custom option of this name, which takes precedence.
         if dictionary.code_of(None, "unset").is_none() {
             let paths = table.list("unset", |text| {
                 dictionary

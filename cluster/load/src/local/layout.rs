@@ -107,8 +107,7 @@ impl Layout {
         Ok(layout)
     }
 
-    /// Appends `[http]` to the store nodes' files, and returns its addresses. This is not the default
-    /// because early releases refuse that table.
+    /// Appends `[http]` to the store nodes' files, and returns its addresses.
     pub fn enable_http(&self) -> Result<Vec<SocketAddrV6>, LayoutError> {
         let mut addresses = Vec::new();
         for (name, _) in &self.files.stores {

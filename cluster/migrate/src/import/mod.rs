@@ -43,7 +43,7 @@ enum Server {
         #[command(flatten)]
         arguments: Arguments,
         /// D2 configuration with the zones and keys for DNS updates [default: kea-dhcp-ddns.conf next to FILE].
-        #[arg(long, alias = "d2", value_name = "FILE")]
+        #[arg(long, value_name = "FILE")]
         ddns: Option<PathBuf>,
     },
     /// Convert ISC dhcpd's dhcpd6.conf to a network file.

@@ -103,11 +103,7 @@ fn unreachable_finding(
 
 pub(super) fn unreported<'n>(names: impl Iterator<Item = &'n str>) -> Option<Verdict> {
     let names = join_names(names);
-    (!names.is_empty()).then(|| {
-        Verdict::Unchecked(format!(
-            "no report from {names} (down, or running an older release)"
-        ))
-    })
+    (!names.is_empty()).then(|| Verdict::Unchecked(format!("no report from {names}")))
 }
 
 /// Passes a check that the store performs itself, but marks the processes that have not reported as unchecked.

@@ -42,10 +42,8 @@ pub struct BudgetView {
     /// The frontend is shutting down cleanly and serves no clients.
     pub stopping: bool,
     /// The frontend is drained: its partners serve its clients.
-    #[serde(default)]
     pub drained: bool,
     /// Warnings about the frontend's interfaces, one sentence each.
-    #[serde(default)]
     pub warnings: Vec<String>,
     /// Promised leases that the store has not acknowledged.
     pub untold_leases: u64,
@@ -62,7 +60,6 @@ pub struct StoreView {
     /// How long the store has been unreachable; `null` while connected.
     pub out_of_reach_ms: Option<u64>,
     /// The latest error for each store node; `null` while connected and before the first attempt.
-    #[serde(default)]
     pub problem: Option<String>,
 }
 
@@ -83,7 +80,6 @@ pub struct PoolView {
     /// New leases that can be assigned without the store.
     pub new_leases: u64,
     /// Whether those go only to clients with a reservation or a stored answer, because others need a lookup.
-    #[serde(default)]
     pub needs_lookup: bool,
     /// New leases assigned in the last `of_late_ms`.
     pub new_leases_of_late: u64,
