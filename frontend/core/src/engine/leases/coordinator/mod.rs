@@ -1,13 +1,18 @@
 //! [`Leases`] owns the parts of the lease state, and lends each operation the parts that it needs.
 //!
-//! Its fields are visible only here, in `clients` and `adoption` (operations for clients' messages), in `receive`
-//! (messages from the store), in `send` (messages to it), in `referrals` and in `journal` (local files).
+//! Its fields are visible only in this module. Clients' messages use `pool_leases`, `fixed_leases`, `extras`,
+//! `registrations`, `adoption`, `referrals` and `fetches`. `receive` handles messages from the store, `send` those to
+//! it, and `journal` the local files.
 
 mod adoption;
-mod clients;
+mod extras;
+mod fetches;
+mod fixed_leases;
 mod journal;
+mod pool_leases;
 mod receive;
 mod referrals;
+mod registrations;
 mod send;
 
 use super::api::{IaRef, Owner};

@@ -1,25 +1,17 @@
-//! Operations for clients' messages. Assigns and extends leases under R1, R3, R4 and R5. Every change is recorded and
-//! queued for the store before the caller can reply to the client.
+//! Assigns, extends and ends pool leases under R1, R3, R4 and R5. Every change is recorded and queued for the store
+//! before the caller can reply to the client.
 
 use super::Leases;
 use crate::engine::leases::allocator::{Allocator, NewLease};
-use crate::engine::leases::api::{
-    FixedRequest, IaRef, LeaseRequest, LeaseTerms, NoFixed, NoLease, NoRegistration, Owner,
-};
+use crate::engine::leases::api::{IaRef, LeaseRequest, LeaseTerms, NoLease};
 use crate::engine::leases::effects::ReplyEffects;
-use crate::engine::leases::handover::{HandoverState, client_of};
 use crate::engine::leases::journal::RangeUse;
 use crate::engine::leases::records::{NewAssignment, Record};
-use leasehold_model::host::{Host, HostKey};
-use leasehold_model::network::Limits;
-use leasehold_proto::lease::{LeaseExtra, LeaseState, StoredExtra, UpdateKind};
+use leasehold_proto::lease::{LeaseExtra, LeaseState};
 use leasehold_proto::lifetimes::{LifetimeHint, Promise, Timers};
 use leasehold_proto::sabotage::{Mechanism, is_off};
 use leasehold_proto::time::{Lifetime, LocalTime};
-use leasehold_proto::types::{LinkId, PoolId, Prefix};
-use leasehold_proto::v1::{NameState, QueryTag};
-use std::borrow::Cow;
-use std::net::Ipv6Addr;
+use leasehold_proto::types::{PoolId, Prefix};
 use std::time::Duration;
 
 /// Kept slots checked before each batch of packets. One batch cannot use more than this.
@@ -490,63 +482,6 @@ impl Leases {
             .is_some()
     }
 
-    /// Records that the client of a lease that was just promised gets its Reconfigure key.
-    pub(crate) fn record_key(&mut self, prefix: Prefix) {
-        if let Some(promise) = self.fixed.unreported_promise(prefix) {
-            promise.extra = promise.extra.as_ref().map(LeaseExtra::with_key);
-        } else if let Some(at) = self.table.records().find(prefix)
-            && let Some(extra) = self.table.records().get(at).and_then(Record::extra)
-            && !extra.reconfigure()
-        {
-            let extra = extra.unpack().with_key();
-            self.table.replace_extra(at, &extra);
-        }
-    }
-
-    /// Changes the name of a lease that was just promised, or for which [`Leases::may_rename`] holds.
-    pub(crate) fn rename(&mut self, prefix: Prefix, name: &NameState) {
-        if let Some(promise) = self.fixed.unreported_promise(prefix) {
-            promise.extra = Some(LeaseExtra::with_name(promise.extra.as_ref(), name));
-        } else if let Some(at) = self.table.records().find(prefix) {
-            let old = self
-                .table
-                .records()
-                .get(at)
-                .and_then(Record::extra)
-                .map(StoredExtra::unpack);
-            self.table
-                .replace_extra(at, &LeaseExtra::with_name(old.as_ref(), name));
-        }
-    }
-
-    /// Records that the promise just made answers a Request.
-    pub(crate) fn mark_requested(&mut self, prefix: Prefix) {
-        match self.fixed.unreported_promise(prefix) {
-            Some(promise) => promise.requested = true,
-            None => self.table.mark_requested(prefix),
-        }
-    }
-
-    /// The extra fields of a fixed lease's latest promise, or else those of the pool lease.
-    pub(crate) fn extra_of(&self, prefix: Prefix) -> Option<Cow<'_, StoredExtra>> {
-        self.fixed
-            .last_extra(self.table.records(), prefix)
-            .map(|(_, extra)| Cow::Owned(extra.clone().into()))
-            .or_else(|| self.table.records().of(prefix)?.extra().map(Cow::Borrowed))
-    }
-
-    /// Whether the result of [`Leases::extra_of`] belongs to this client rather than a previous one.
-    pub(crate) fn is_extra_of(&self, ia: IaRef<'_>, prefix: Prefix) -> bool {
-        match self.fixed.last_extra(self.table.records(), prefix) {
-            Some((binding, _)) => binding.duid.as_bytes() == ia.duid,
-            None => self
-                .table
-                .records()
-                .of(prefix)
-                .is_some_and(|record| record.is_bound_to(ia)),
-        }
-    }
-
     /// See `LeaseTable::release`.
     pub(crate) fn release(&mut self, now: LocalTime, ia: IaRef<'_>, prefix: Prefix) -> bool {
         self.table.release(
@@ -573,165 +508,6 @@ impl Leases {
         let vacancy = self.table.records().vacancy(prefix);
         let pool = self.table.network().pool_of(prefix);
         pool.is_some_and(|pool| self.allocator().has_affinity(now, pool, vacancy))
-    }
-
-    /// See `Fixed::offer_fixed`.
-    pub(crate) fn offer_fixed(
-        &self,
-        now: LocalTime,
-        ia: IaRef<'_>,
-        request: FixedRequest<'_>,
-        lifetimes: LifetimeHint,
-    ) -> Result<LeaseTerms, NoFixed> {
-        self.fixed
-            .offer_fixed(&self.session, &self.table, now, ia, request, lifetimes)
-    }
-
-    /// See `Fixed::promise_fixed`.
-    pub(crate) fn promise_fixed(
-        &mut self,
-        now: LocalTime,
-        ia: IaRef<'_>,
-        terms: LeaseTerms,
-        extra: Option<LeaseExtra>,
-    ) -> Option<LeaseTerms> {
-        self.fixed
-            .promise_fixed(&self.session, self.table.records(), now, ia, terms, extra)
-    }
-
-    /// See `Fixed::end_fixed`.
-    pub(crate) fn end_fixed(
-        &mut self,
-        now: LocalTime,
-        kind: Option<UpdateKind>,
-        ia: IaRef<'_>,
-        host: Option<&Host>,
-        prefix: Prefix,
-    ) -> bool {
-        self.fixed.end_fixed(
-            &self.session,
-            self.table.records(),
-            now,
-            kind,
-            ia,
-            (host, prefix),
-        )
-    }
-
-    /// See `Fixed::record_withdrawal`.
-    pub(crate) fn record_withdrawal(
-        &mut self,
-        now: LocalTime,
-        ia: IaRef<'_>,
-        peer_address: Ipv6Addr,
-        prefix: Prefix,
-    ) -> bool {
-        self.fixed.record_withdrawal(
-            &self.session,
-            self.table.records(),
-            now,
-            ia,
-            peer_address,
-            prefix,
-        )
-    }
-
-    /// See `Fixed::release_withdrawn`.
-    pub(crate) fn release_withdrawn(
-        &mut self,
-        now: LocalTime,
-        ia: IaRef<'_>,
-        peer_address: Ipv6Addr,
-        is_listed: impl Fn(Prefix) -> bool,
-    ) {
-        self.fixed.release_withdrawn(
-            &self.session,
-            self.table.records(),
-            now,
-            ia,
-            peer_address,
-            is_listed,
-        );
-    }
-
-    /// See `Fixed::claim_fixed`.
-    pub(crate) fn claim_fixed(
-        &mut self,
-        now: LocalTime,
-        ia: IaRef<'_>,
-        prefix: Prefix,
-        extra: Option<LeaseExtra>,
-    ) -> bool {
-        // The client is waiting for the store's decision.
-        self.session.stop_gathering();
-        self.fixed
-            .claim_fixed(&self.session, self.table.records(), now, ia, prefix, extra)
-    }
-
-    /// Registers a self-assigned address for its valid lifetime. A zero lifetime ends the registration. The caller
-    /// must have checked that the address is on the link or in one of the client's prefixes.
-    ///
-    /// # Errors
-    /// See [`NoRegistration`].
-    pub(crate) fn register(
-        &mut self,
-        now: LocalTime,
-        link: (LinkId, &Limits),
-        duid: &[u8],
-        address: u128,
-        valid: Lifetime,
-        extra: Option<LeaseExtra>,
-    ) -> Result<(), NoRegistration> {
-        // A clean shutdown waits until everything is reported, and new registrations must not delay it.
-        if !self.session.is_loaded() || self.session.is_stopping() {
-            return Err(NoRegistration::Unavailable);
-        }
-
-        let now = self
-            .session
-            .cluster_time_at_most(now)
-            .ok_or(NoRegistration::Unavailable)?;
-        self.table.register(now, link, duid, address, valid, extra)
-    }
-
-    /// Requests hosts ahead of the load. Returns whether a `Notification::MayAdmit` will follow.
-    pub(crate) fn request_hosts(&mut self, tag: QueryTag, keys: Vec<HostKey>) -> bool {
-        self.session.is_connected() && self.fixed.requests.add(tag, keys)
-    }
-
-    /// Whether a client that lists these leases can be answered during a handover. If not, and `message` is the key of
-    /// a message that can be held, its leases are handed over next.
-    #[cold]
-    pub(crate) fn admit_during_handover(
-        &mut self,
-        duid: &[u8],
-        listed: impl Iterator<Item = Prefix>,
-        message: Option<u64>,
-    ) -> HandoverState {
-        let table = &self.table;
-        let session = &self.session;
-
-        // The store already has the reservations, and has granted the ranges itself.
-        let unknown = listed.filter(|prefix| {
-            !table.records().is_reserved(*prefix) && table.owner_of(session, *prefix) != Owner::Me
-        });
-        let client = client_of(table.records(), duid);
-
-        let may_wait =
-            session.is_connected() && self.handover.waiting() < self.limits.held_messages_max;
-        self.handover
-            .admit(client, unknown, if may_wait { message } else { None })
-    }
-
-    /// See `Fetches::awaits_fetch`.
-    pub(crate) fn awaits_fetch(&mut self, link: LinkId, duid: &[u8]) -> bool {
-        self.fetches.awaits_fetch(
-            &self.session,
-            self.table.records(),
-            &self.limits,
-            link,
-            duid,
-        )
     }
 }
 
