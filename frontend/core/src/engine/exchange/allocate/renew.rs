@@ -225,45 +225,14 @@ fn extend_ia(
         return answer;
     }
 
-    let mut answer = IaAnswer::new(ia);
-    let mut unresolved = Unresolved::default();
-    for prefix in &listed {
-        let mut verdict = classify(cx, leases, ia, &known, *prefix);
-        if verdict == ListedLease::Recorded {
-            verdict = extend_recorded(cx, leases, effects, ia_ref, &known, *prefix, &mut answer);
-        }
-
-        match verdict {
-            ListedLease::Recorded | ListedLease::OtherIa | ListedLease::Skipped => {}
-            ListedLease::NotTheirs => answer.withdraw(*prefix),
-            ListedLease::Unclaimed => {
-                leases.record_unclaimed(cx.now, *prefix);
-                unresolved.unclaimed.push(*prefix);
-            }
-            ListedLease::Unknown(reason) => unresolved.discard = Some(reason),
-            ListedLease::InNoPool => match policy.not_found {
-                NotFound::Withdraw => answer.withdraw(*prefix),
-                NotFound::Skip => {}
-                NotFound::Defer => unresolved.discard = Some(Discard::AnothersLease),
-            },
-            ListedLease::Unconfirmed => {
-                unresolved.has_unconfirmed = true;
-                dispute(cx, leases, ia_ref, *prefix);
-                // A handover may be about to confirm it, so the client is not moved at its first attempt.
-                if cx.message.kind == MessageKind::Renew && !cx.is_retransmission {
-                    unresolved.discard = Some(Discard::UnrecordedLease);
-                }
-            }
-            ListedLease::Inquirable => {
-                unresolved.discard = Some(Discard::UnrecordedLease);
-                unresolved.inquirable.push(*prefix);
-            }
-            ListedLease::Adoptable => {
-                unresolved.discard = Some(Discard::UnrecordedLease);
-                unresolved.adoptable.push(*prefix);
-            }
-        }
-    }
+    let renewal = Renewal {
+        ia,
+        ia_ref,
+        listed: &listed,
+        known: &known,
+        policy,
+    };
+    let (mut answer, unresolved) = renewal.answer_listed(cx, leases, effects);
 
     if answer.has_extended() {
         // If the client also lists an unrecorded lease, check whether it was promised; otherwise the address may be
@@ -282,54 +251,16 @@ fn extend_ia(
     } else if !answer.has_live() {
         // The client may still hold a listed lease, so it is neither refused nor given another yet (R7).
         if let Some(reason) = unresolved.discard {
-            let is_adopted = adopt(cx, leases, ia_ref, &unresolved.adoptable);
-            // An IA with a recorded lease gets no new one.
-            let may_assign =
-                policy.when_unknown == WhenUnknown::Create && held(cx, &known).next().is_none();
-            let is_pending =
-                inquire(cx, leases, ia_ref, &unresolved.inquirable, may_assign) || is_adopted;
-
-            return if is_pending {
+            return if renewal.claim_unrecorded(cx, leases, &unresolved) {
                 await_decision(answer)
             } else {
                 omit(answer, reason)
             };
         }
 
-        // Fall back on the IA's unlisted leases, then on its previous lease, and then on a new one.
-        for prefix in held(cx, &known).filter(|prefix| !listed.contains(prefix)) {
-            extend_held(cx, leases, effects, ia_ref, prefix, &mut answer);
-        }
-
-        if !answer.has_live() {
-            let may_regain =
-                policy.when_unknown == WhenUnknown::Create && unresolved.unclaimed.is_empty();
-            if may_regain
-                && let Some(prefix) = previous::find(cx, leases, ia, &known)
-                && previous::regain(cx, leases, effects, ia, prefix, &mut answer)
-            {
-                return await_decision(answer);
-            }
-        }
-
-        if !answer.has_live() {
-            match policy.when_unknown {
-                WhenUnknown::Create => {
-                    create_binding(
-                        cx,
-                        leases,
-                        effects,
-                        ia,
-                        &known,
-                        &unresolved.unclaimed,
-                        &mut answer,
-                    );
-                }
-                // The withdrawn lease is a sufficient response.
-                WhenUnknown::NoBinding | WhenUnknown::Omit if !answer.entries.is_empty() => {}
-                WhenUnknown::NoBinding => answer.status = Some(Status::NO_BINDING),
-                WhenUnknown::Omit => answer.outcome = IaOutcome::Omitted(Discard::NothingToSay),
-            }
+        let is_pending = renewal.fall_back(cx, leases, effects, &unresolved.unclaimed, &mut answer);
+        if is_pending {
+            return await_decision(answer);
         }
 
         // A refusal would make the client drop a lease that may be valid.
@@ -347,6 +278,138 @@ fn extend_ia(
 
     withdraw_unclaimed(&mut answer, &unresolved.unclaimed, policy.not_found);
     answer
+}
+
+/// What the steps of [`extend_ia`] know about an IA.
+#[derive(Clone, Copy)]
+struct Renewal<'a, 'm> {
+    ia: &'a Ia<'m>,
+    ia_ref: IaRef<'a>,
+    /// The leases in the client's message.
+    listed: &'a [Prefix],
+    /// The leases in this frontend's records.
+    known: &'a [KnownLease],
+    policy: RenewPolicy,
+}
+
+impl Renewal<'_, '_> {
+    /// Extends or withdraws each listed lease for which that can be decided at once, and collects the others.
+    fn answer_listed(
+        self,
+        cx: &Context<'_, '_>,
+        leases: &mut Leases,
+        effects: &mut ReplyEffects,
+    ) -> (IaAnswer, Unresolved) {
+        let Self {
+            ia,
+            ia_ref,
+            listed,
+            known,
+            policy,
+        } = self;
+        let mut answer = IaAnswer::new(ia);
+        let mut unresolved = Unresolved::default();
+
+        for prefix in listed {
+            let mut verdict = classify(cx, leases, ia, known, *prefix);
+            if verdict == ListedLease::Recorded {
+                verdict = extend_recorded(cx, leases, effects, ia_ref, known, *prefix, &mut answer);
+            }
+
+            match verdict {
+                ListedLease::Recorded | ListedLease::OtherIa | ListedLease::Skipped => {}
+                ListedLease::NotTheirs => answer.withdraw(*prefix),
+                ListedLease::Unclaimed => {
+                    leases.record_unclaimed(cx.now, *prefix);
+                    unresolved.unclaimed.push(*prefix);
+                }
+                ListedLease::Unknown(reason) => unresolved.discard = Some(reason),
+                ListedLease::InNoPool => match policy.not_found {
+                    NotFound::Withdraw => answer.withdraw(*prefix),
+                    NotFound::Skip => {}
+                    NotFound::Defer => unresolved.discard = Some(Discard::AnothersLease),
+                },
+                ListedLease::Unconfirmed => {
+                    unresolved.has_unconfirmed = true;
+                    dispute(cx, leases, ia_ref, *prefix);
+                    // A handover may be about to confirm it, so the client is not moved at its first attempt.
+                    if cx.message.kind == MessageKind::Renew && !cx.is_retransmission {
+                        unresolved.discard = Some(Discard::UnrecordedLease);
+                    }
+                }
+                ListedLease::Inquirable => {
+                    unresolved.discard = Some(Discard::UnrecordedLease);
+                    unresolved.inquirable.push(*prefix);
+                }
+                ListedLease::Adoptable => {
+                    unresolved.discard = Some(Discard::UnrecordedLease);
+                    unresolved.adoptable.push(*prefix);
+                }
+            }
+        }
+
+        (answer, unresolved)
+    }
+
+    /// R7: asks to adopt, or inquires about, the listed leases that have no record. Returns whether a claim is pending.
+    fn claim_unrecorded(
+        self,
+        cx: &Context<'_, '_>,
+        leases: &mut Leases,
+        unresolved: &Unresolved,
+    ) -> bool {
+        let is_adopted = adopt(cx, leases, self.ia_ref, &unresolved.adoptable);
+
+        // An IA with a recorded lease gets no new one.
+        let may_assign = self.policy.when_unknown == WhenUnknown::Create
+            && held(cx, self.known).next().is_none();
+        inquire(cx, leases, self.ia_ref, &unresolved.inquirable, may_assign) || is_adopted
+    }
+
+    /// Serves an IA that lists no valid lease: with its unlisted leases, else its previous lease, else a new one.
+    /// Returns whether a claim to the previous lease is pending.
+    fn fall_back(
+        self,
+        cx: &Context<'_, '_>,
+        leases: &mut Leases,
+        effects: &mut ReplyEffects,
+        unclaimed: &[Prefix],
+        answer: &mut IaAnswer,
+    ) -> bool {
+        let Self {
+            ia,
+            ia_ref,
+            listed,
+            known,
+            policy,
+        } = self;
+
+        for prefix in held(cx, known).filter(|prefix| !listed.contains(prefix)) {
+            extend_held(cx, leases, effects, ia_ref, prefix, answer);
+        }
+
+        let may_regain = policy.when_unknown == WhenUnknown::Create && unclaimed.is_empty();
+        if !answer.has_live()
+            && may_regain
+            && let Some(prefix) = previous::find(cx, leases, ia, known)
+            && previous::regain(cx, leases, effects, ia, prefix, answer)
+        {
+            return true;
+        }
+
+        if !answer.has_live() {
+            match policy.when_unknown {
+                WhenUnknown::Create => {
+                    create_binding(cx, leases, effects, ia, known, unclaimed, answer)
+                }
+                // The withdrawn lease is a sufficient response.
+                WhenUnknown::NoBinding | WhenUnknown::Omit if !answer.entries.is_empty() => {}
+                WhenUnknown::NoBinding => answer.status = Some(Status::NO_BINDING),
+                WhenUnknown::Omit => answer.outcome = IaOutcome::Omitted(Discard::NothingToSay),
+            }
+        }
+        false
+    }
 }
 
 /// Withdraws the listed leases that are certainly unassigned, if the policy calls for that.
