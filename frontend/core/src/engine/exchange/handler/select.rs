@@ -25,7 +25,7 @@ impl Handler<'_> {
     /// Decides whether to answer a message now. Returns `None` if it is held instead.
     pub(super) fn select<'t>(
         &mut self,
-        Location { topology, link }: Location<'t>,
+        location: Location<'t>,
         sender: Sender<'_, '_>,
         identity: &ClientIdentity<'_>,
         profile: &ClientProfile,
@@ -58,43 +58,23 @@ impl Handler<'_> {
         // The clients of one host share a server and a bucket, so that one frontend decides which of them gets its
         // addresses (R10).
         let host = profile.host.as_deref();
-        let shared_host = host.filter(|host| may_have_several_clients(topology.link(link), host));
+        let shared_host = host.filter(|host| may_have_several_clients(location.link(), host));
         let client = shared_host.map_or(identity.bytes(), |host| host.key.as_bytes());
 
-        // For the clients of such a host, and for a client that may have waited for its lookup, Elapsed Time
-        // alone does not make another relationship answer.
-        let stays_with_server = shared_host.is_some() || host.and_then(Host::answer).is_some();
-        let delay = if stays_with_server && !attempt.was_seen_before() {
-            Attempt::default()
-        } else {
-            attempt
-        };
-
-        // Without lines, the DUID also selects the server that sends a fixed lease's Reconfigures.
-        let server_key = if identity.line.is_some() {
-            client
-        } else {
-            identity.bytes()
-        };
-        let is_reserved = |lease| self.leases.records().is_reserved(lease);
-        let server = choose_server(topology, message, link, server_key, delay, is_reserved)?;
-        let at = LinkAndServer {
-            topology,
-            link,
-            server,
-        };
-        self.trace
-            .update(|event| trace_event::server(event, at.relationship()));
+        let at = self.server_for(location, message, identity, host, shared_host, attempt)?;
 
         let line = profile.line.as_ref();
-        let leases = &*self.leases;
-        let mut selection =
-            Selection::new(leases, at, client, relay.map(|_| packet.source.to_bits()));
+        let mut selection = Selection::new(
+            self.leases,
+            at,
+            client,
+            relay.map(|_| packet.source.to_bits()),
+        );
         selection.attempt = attempt;
         // For a shared host, the range's owner is ignored at first. It would otherwise decide too, before it
         // has seen its partner's choice.
         if shared_host.is_none() || attempt.is_retransmission(at.relationship()) {
-            selection.offered = offered_by(leases, at, selection.partner, message, line);
+            selection.offered = offered_by(self.leases, at, selection.partner, message, line);
         }
 
         let mut claim = Claim {
@@ -103,20 +83,12 @@ impl Handler<'_> {
             attempt,
             cause: None,
             went_unanswered: false,
-            partner_assigns: partner_assigns(leases, &selection, message.kind),
+            partner_assigns: partner_assigns(self.leases, &selection, message.kind),
         };
 
         let (held, expired) = match trigger {
             Trigger::Arrived | Trigger::Admitted => {
-                let hash = self.exchange.message_hash;
-                let relationship = at.relationship().id;
-                let was_awaited = self.exchange.reconfigures.on_message(
-                    hash,
-                    relationship,
-                    at.link_id(),
-                    message,
-                );
-                self.counters.reconfigures_answered += u64::from(was_awaited);
+                self.note_reconfigure_response(at, message);
                 (None, false)
             }
             Trigger::Deferred { deferral, expired } => (Some(deferral), expired),
@@ -132,8 +104,9 @@ impl Handler<'_> {
             }
         };
 
+        let leases = &*self.leases;
         selection.is_line_ambiguous =
-            line::is_ambiguous(leases, topology.link(link), sender, host, line);
+            line::is_ambiguous(leases, location.link(), sender, host, line);
         let incoming = Incoming {
             message,
             client: identity.hash,
@@ -162,36 +135,10 @@ impl Handler<'_> {
         };
         claim.went_unanswered = cause.is_some_and(|cause| rule.partner_missed(cause));
 
-        if let Some(hold) = hold {
-            if hold == HoldReason::Standby {
-                let bucket = || topology.bucket_key(server).bucket(client);
-                self.trace
-                    .note(|| format!("bucket {}: the partner is preferred and is up", bucket()));
-            }
-
-            // Neither a further copy nor a status change prolongs a hold.
-            let is_running = match self.exchange.hold_queue.find(key) {
-                Some((_, WaitReason::Partner(earlier))) if earlier.hold == hold => true,
-                // The waiting copy may be the one that shows the line's leases.
-                Some((_, WaitReason::Range { .. } | WaitReason::Decision(_)))
-                    if selection.is_line_ambiguous =>
-                {
-                    true
-                }
-                Some(_) => hold == HoldReason::Standby,
-                None => held.is_some_and(|held| held.hold == hold),
-            };
-
-            let partner = selection.partner.cloned();
-            let deferral = Deferral {
-                hold,
-                partner,
-                link: at.link_id(),
-                read: leases.session().events_read(),
-            };
-            if is_running || self.hold(key, WaitReason::Partner(deferral), packet) {
-                return Ok(None);
-            }
+        if let Some(hold) = hold
+            && self.hold_for_partner(&claim, hold, held, &selection, client, packet)
+        {
+            return Ok(None);
         }
 
         // If there was no room to hold the message, it is answered now, unless it is the partner's.
@@ -203,6 +150,93 @@ impl Handler<'_> {
         // This answer also covers any earlier copy.
         self.exchange.hold_queue.remove(key);
         Ok(Some(claim))
+    }
+
+    /// Chooses the logical server. `shared_host` is the client's host, if other clients may match it too.
+    fn server_for<'t>(
+        &mut self,
+        Location { topology, link }: Location<'t>,
+        message: &ClientMessage<'_>,
+        identity: &ClientIdentity<'_>,
+        host: Option<&Host>,
+        shared_host: Option<&Host>,
+        attempt: Attempt,
+    ) -> Result<LinkAndServer<'t>, Discard> {
+        // For the clients of a shared host, and for a client that may have waited for its lookup, Elapsed Time
+        // alone does not make another relationship answer.
+        let stays_with_server = shared_host.is_some() || host.and_then(Host::answer).is_some();
+        let delay = if stays_with_server && !attempt.was_seen_before() {
+            Attempt::default()
+        } else {
+            attempt
+        };
+
+        // Without lines, the DUID also selects the server that sends a fixed lease's Reconfigures.
+        let server_key = match shared_host {
+            Some(host) if identity.line.is_some() => host.key.as_bytes(),
+            _ => identity.bytes(),
+        };
+        let is_reserved = |lease| self.leases.records().is_reserved(lease);
+        let server = choose_server(topology, message, link, server_key, delay, is_reserved)?;
+
+        let at = LinkAndServer {
+            topology,
+            link,
+            server,
+        };
+        self.trace
+            .update(|event| trace_event::server(event, at.relationship()));
+        Ok(at)
+    }
+
+    /// Tells the sender of Reconfigures about a message, which may be the one that it asked for.
+    fn note_reconfigure_response(&mut self, at: LinkAndServer<'_>, message: &ClientMessage<'_>) {
+        let was_awaited = self.exchange.reconfigures.on_message(
+            self.exchange.message_hash,
+            at.relationship().id,
+            at.link_id(),
+            message,
+        );
+        self.counters.reconfigures_answered += u64::from(was_awaited);
+    }
+
+    /// Holds a message as the responder rule demands. `held` is the hold from which it was resumed. Returns whether it,
+    /// or an earlier copy, is waiting.
+    fn hold_for_partner(
+        &mut self,
+        Claim { at, key, .. }: &Claim<'_>,
+        hold: HoldReason,
+        held: Option<&Deferral>,
+        selection: &Selection<'_>,
+        client: &[u8],
+        packet: &Packet<'_>,
+    ) -> bool {
+        if hold == HoldReason::Standby {
+            let bucket = || at.topology.bucket_key(at.server).bucket(client);
+            self.trace
+                .note(|| format!("bucket {}: the partner is preferred and is up", bucket()));
+        }
+
+        // Neither a further copy nor a status change prolongs a hold.
+        let is_running = match self.exchange.hold_queue.find(*key) {
+            Some((_, WaitReason::Partner(earlier))) if earlier.hold == hold => true,
+            // The waiting copy may be the one that shows the line's leases.
+            Some((_, WaitReason::Range { .. } | WaitReason::Decision(_)))
+                if selection.is_line_ambiguous =>
+            {
+                true
+            }
+            Some(_) => hold == HoldReason::Standby,
+            None => held.is_some_and(|held| held.hold == hold),
+        };
+
+        let deferral = Deferral {
+            hold,
+            partner: selection.partner.cloned(),
+            link: at.link_id(),
+            read: self.leases.session().events_read(),
+        };
+        is_running || self.hold(*key, WaitReason::Partner(deferral), packet)
     }
 
     /// Fetches an unknown client from the store while leases are loading. Returns whether the message is held for the

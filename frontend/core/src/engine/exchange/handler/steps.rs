@@ -92,6 +92,8 @@ impl<'e> Handler<'e> {
             packet,
         };
 
+        // A step that refuses the client notes the details in a reused buffer. They include an outside system's text,
+        // which the result could carry only by allocating for each message of a flood.
         self.exchange.unserved.current.reason = UnservedReason::Unspecified;
         let outcome = self.run_steps(sender, trigger);
         self.record_silence(sender, trigger, outcome);
