@@ -77,46 +77,18 @@ impl FrontendProcess {
     pub fn start(config: FrontendConfig) -> Result<FrontendHandle, StartError> {
         validate_config(&config)?;
 
-        let mut hash_key = [0; 16];
-        match config.hash_key {
-            Some(key) => hash_key = key,
-            None => getrandom::fill(&mut hash_key).map_err(StartError::Entropy)?,
-        }
-
-        let Overload {
-            priorities,
-            receive_buffer_len,
-            ..
-        } = config.overload;
-        let cores = std::thread::available_parallelism().map_or(1, usize::from);
-        let socket = Arc::new(ServerSocket::open(&SocketConfig {
-            local: config.listen,
-            receive_buffer_len,
-        })?);
-        check_receive_buffer(&socket, receive_buffer_len);
+        let hash_key = config.hash_key.map_or_else(random_key, Ok)?;
+        let socket = open_socket(&config)?;
         log_startup_warnings(&config);
 
         let waker = Waker::new()?;
-        // A socket bound to one address receives no multicast, so its interfaces are monitored without joining
-        // groups.
-        let receives_multicast = config.listen.ip().is_unspecified();
-        let interfaces = config.interfaces.iter().map(|interface| InterfaceConfig {
-            name: interface.name.clone(),
-            clients: interface.link.is_some() && receives_multicast,
-            site: interface.relays && receives_multicast,
-        });
-        let monitor =
-            InterfaceMonitor::start(Arc::clone(&socket), interfaces.collect(), waker.clone())?;
+        let monitor = InterfaceMonitor::start(
+            Arc::clone(&socket),
+            monitored_interfaces(&config),
+            waker.clone(),
+        )?;
         let table = monitor.table();
-
-        let has_clients = config
-            .interfaces
-            .iter()
-            .any(|interface| interface.link.is_some());
-        let link_layers = has_clients
-            .then(LinkLayerResolver::open)
-            .transpose()
-            .map_err(StartError::Neighbours)?;
+        let link_layers = open_link_layers(&config)?;
 
         let (status_listener, status_file) = match &config.status_socket {
             None => (None, None),
@@ -136,17 +108,7 @@ impl FrontendProcess {
         let (report, report_rx) = watch::channel(Default::default());
         let (state, session) = watch::channel(SessionState::Searching { problem: None });
 
-        let mut engine = Engine::new(Settings {
-            frontend: config.frontend.clone(),
-            hash_key,
-            limits: Limits::production(),
-        });
-        let (host_lock, lock_path) = acquire_lock(&config).unzip();
-        engine.set_host_proof(host_lock.as_ref().map(HostLock::proof));
-        let lock = host_lock.as_ref().zip(lock_path.as_deref());
-        let journal = lock
-            .and_then(|(lock, path)| open_journal(&config, lock, path, &mut engine, waker.clone()));
-
+        let (engine, host_lock, journal) = start_engine(&config, hash_key, &waker);
         let handler = EngineHandler::new(handler::Parts {
             engine,
             interfaces: config.interfaces.clone(),
@@ -160,28 +122,25 @@ impl FrontendProcess {
             budget,
             metrics,
             report,
-            lacks_journal: config.journal
-                && journal.is_none()
-                && !matches!(config.lock_file, LockFile::None),
+            lacks_journal: journal.is_none() && expects_journal(&config),
             journal,
             _host_lock: host_lock,
             _alive: alive,
         });
 
         let monitor_thread = monitor.spawn(SCAN_PERIOD)?;
-        let runtime = tokio::runtime::Builder::new_multi_thread()
-            .worker_threads(1)
-            .thread_name("session")
-            .enable_all()
-            .build()
-            .map_err(StartError::Runtime)?;
+        let runtime = session_runtime()?;
 
+        let cores = std::thread::available_parallelism().map_or(1, usize::from);
         let packets = PacketLoop {
             socket,
             interfaces: table,
             waker: waker.clone(),
             stats,
-            overload_queue: priorities.then(|| (hash_key, Bounds::default())),
+            overload_queue: config
+                .overload
+                .priorities
+                .then(|| (hash_key, Bounds::default())),
             send_threads: config.overload.send_threads_for(cores),
         };
         let packets = match packets.spawn(handler) {
@@ -224,6 +183,82 @@ impl FrontendProcess {
             ended,
         })
     }
+}
+
+fn random_key() -> Result<[u8; 16], StartError> {
+    let mut key = [0; 16];
+    getrandom::fill(&mut key).map_err(StartError::Entropy)?;
+    Ok(key)
+}
+
+/// Opens the DHCPv6 socket, and warns if its buffer is smaller than configured.
+fn open_socket(config: &FrontendConfig) -> Result<Arc<ServerSocket>, StartError> {
+    let receive_buffer_len = config.overload.receive_buffer_len;
+    let socket = ServerSocket::open(&SocketConfig {
+        local: config.listen,
+        receive_buffer_len,
+    })?;
+    check_receive_buffer(&socket, receive_buffer_len);
+    Ok(Arc::new(socket))
+}
+
+/// The configured interfaces, with the multicast groups to join on each.
+fn monitored_interfaces(config: &FrontendConfig) -> Vec<InterfaceConfig> {
+    // A socket bound to one address receives no multicast, so its interfaces are monitored without joining groups.
+    let receives_multicast = config.listen.ip().is_unspecified();
+    let interfaces = config.interfaces.iter().map(|interface| InterfaceConfig {
+        name: interface.name.clone(),
+        clients: interface.link.is_some() && receives_multicast,
+        site: interface.relays && receives_multicast,
+    });
+    interfaces.collect()
+}
+
+/// Opens the resolver of MAC addresses, which only directly attached clients need.
+fn open_link_layers(config: &FrontendConfig) -> Result<Option<LinkLayerResolver>, StartError> {
+    let has_clients = config
+        .interfaces
+        .iter()
+        .any(|interface| interface.link.is_some());
+    has_clients
+        .then(LinkLayerResolver::open)
+        .transpose()
+        .map_err(StartError::Neighbours)
+}
+
+/// Creates the engine, and gives it what the lock file and the journal prove about the previous process (R6, R12).
+fn start_engine(
+    config: &FrontendConfig,
+    hash_key: [u8; 16],
+    waker: &Waker,
+) -> (Engine, Option<HostLock>, Option<JournalFiles>) {
+    let mut engine = Engine::new(Settings {
+        frontend: config.frontend.clone(),
+        hash_key,
+        limits: Limits::production(),
+    });
+    let Some((lock, path)) = acquire_lock(config) else {
+        return (engine, None, None);
+    };
+
+    engine.set_host_proof(Some(lock.proof()));
+    let journal = open_journal(config, &lock, &path, &mut engine, waker.clone());
+    (engine, Some(lock), journal)
+}
+
+/// A journal needs the lock file, so none is expected if that is switched off.
+fn expects_journal(config: &FrontendConfig) -> bool {
+    config.journal && !matches!(config.lock_file, LockFile::None)
+}
+
+/// The runtime for the session and the status socket.
+fn session_runtime() -> Result<tokio::runtime::Runtime, StartError> {
+    tokio::runtime::Builder::new_multi_thread()
+        .worker_threads(1)
+        .thread_name("session")
+        .enable_all()
+        .build()
+        .map_err(StartError::Runtime)
 }
 
 /// Starts the leasequery service, if it is configured.

@@ -52,52 +52,13 @@ impl Reporter {
         for notification in engine.notifications() {
             match notification {
                 Notification::Network => log_network(engine),
-                Notification::Liveness {
-                    frontend,
-                    live: true,
-                } if frontend == me => {
-                    tracing::info!(event = "serving", "{me} is serving clients");
+                Notification::Liveness { frontend, live } if frontend == me => {
+                    log_own_liveness(engine, now, *live)
                 }
-                Notification::Liveness {
-                    frontend,
-                    live: false,
-                } if frontend == me => {
-                    let status = engine.status_with(now, Arc::default()).leases;
-                    tracing::info!(
-                        event = "not_serving",
-                        "{me} is not serving clients: {}",
-                        why_not_serving(engine, &status)
-                    );
+                Notification::Liveness { frontend, live } => {
+                    self.log_partner_liveness(engine, now, frontend, *live)
                 }
                 Notification::Links { frontend, down, up } => log_links(engine, frontend, down, up),
-                Notification::Liveness {
-                    frontend,
-                    live: true,
-                } => {
-                    self.serving.insert(frontend.clone());
-                    tracing::info!(
-                        event = "partner_serving",
-                        "{me}'s partner {frontend} is serving clients"
-                    );
-                }
-                Notification::Liveness {
-                    frontend,
-                    live: false,
-                } => {
-                    self.takeovers += u64::from(self.serving.remove(frontend));
-                    let status = engine.status_with(now, Arc::default()).leases;
-                    let consequence = if status.is_draining {
-                        "this frontend is drained and is not taking over"
-                    } else {
-                        "this frontend is taking over"
-                    };
-                    // Log reference: The partner has stopped serving clients. This frontend takes over unless
-                    // it is drained. Restart the partner if the stop was unplanned.
-                    tracing::warn!(
-                        event = "partner_lost",
-                        "{me}'s partner {frontend} is not serving clients; {consequence}"
-                    );
-                }
                 Notification::Loaded => {
                     let leases = engine.status_with(now, Arc::default()).leases.known_leases;
                     tracing::info!(event = "leases_loaded", leases, "all leases are loaded");
@@ -110,31 +71,7 @@ impl Reporter {
                      until the other exits. Stop one of them, or use a different name and certificate for \
                      each"
                 ),
-                // Log reference: The other process with this frontend's name has stopped, and this process is
-                // resuming service. No action is needed.
-                Notification::SessionOver
-                    if engine.status_with(now, Arc::default()).leases.is_superseded =>
-                {
-                    tracing::warn!(
-                        event = "name_back",
-                        "the other process named {me} has stopped serving; this process is resuming service"
-                    )
-                }
-                // Log reference: This frontend was removed from the network configuration. Stop it if that
-                // was intended. Otherwise, roll back the configuration.
-                Notification::SessionOver if !engine.is_configured() => tracing::warn!(
-                    event = "not_named_any_more",
-                    "{me} was removed from the network configuration and cannot serve clients until it is \
-                     added back"
-                ),
-                // Log reference: The store was unreachable for longer than the autonomy period, or the
-                // frontend was declared down. The frontend loses its ranges and starts a new session
-                // automatically. Raise the pools' `autonomy` to tolerate longer outages.
-                Notification::SessionOver => tracing::warn!(
-                    event = "session_over",
-                    "the session has ended: the store was unreachable for longer than `autonomy`, or this \
-                     frontend was declared down. It has lost its ranges and is starting a new session"
-                ),
+                Notification::SessionOver => log_session_over(engine, now),
                 // Log reference: The machine's clocks did not advance while it was suspended, so no leases
                 // are assigned until the store responds. Check `leasehold conflicts`, and do not
                 // suspend frontend machines.
@@ -197,6 +134,39 @@ impl Reporter {
                 ),
             }
         }
+    }
+
+    /// Logs that a partner has started or stopped serving, and counts the takeover.
+    fn log_partner_liveness(
+        &mut self,
+        engine: &Engine,
+        now: LocalTime,
+        partner: &FrontendId,
+        is_live: bool,
+    ) {
+        let me = engine.frontend();
+        if is_live {
+            self.serving.insert(partner.clone());
+            tracing::info!(
+                event = "partner_serving",
+                "{me}'s partner {partner} is serving clients"
+            );
+            return;
+        }
+
+        self.takeovers += u64::from(self.serving.remove(partner));
+        let status = engine.status_with(now, Arc::default()).leases;
+        let consequence = if status.is_draining {
+            "this frontend is drained and is not taking over"
+        } else {
+            "this frontend is taking over"
+        };
+        // Log reference: The partner has stopped serving clients. This frontend takes over unless
+        // it is drained. Restart the partner if the stop was unplanned.
+        tracing::warn!(
+            event = "partner_lost",
+            "{me}'s partner {partner} is not serving clients; {consequence}"
+        );
     }
 
     /// Logs the first violated invariant. The others are only counted.
@@ -389,6 +359,51 @@ fn log_network(engine: &Engine) {
             "{me} is not in any relationship and cannot serve clients; add it to a \
              [[relationship]] or to [auto] in the network file, or correct `name` in its \
              node file"
+        );
+    }
+}
+
+/// Logs whether the store regards this frontend as serving.
+fn log_own_liveness(engine: &Engine, now: LocalTime, is_live: bool) {
+    let me = engine.frontend();
+    if is_live {
+        tracing::info!(event = "serving", "{me} is serving clients");
+    } else {
+        let status = engine.status_with(now, Arc::default()).leases;
+        tracing::info!(
+            event = "not_serving",
+            "{me} is not serving clients: {}",
+            why_not_serving(engine, &status)
+        );
+    }
+}
+
+/// Logs the end of the session, with its most likely cause.
+fn log_session_over(engine: &Engine, now: LocalTime) {
+    let me = engine.frontend();
+    if engine.status_with(now, Arc::default()).leases.is_superseded {
+        // Log reference: The other process with this frontend's name has stopped, and this process is
+        // resuming service. No action is needed.
+        tracing::warn!(
+            event = "name_back",
+            "the other process named {me} has stopped serving; this process is resuming service"
+        );
+    } else if !engine.is_configured() {
+        // Log reference: This frontend was removed from the network configuration. Stop it if that
+        // was intended. Otherwise, roll back the configuration.
+        tracing::warn!(
+            event = "not_named_any_more",
+            "{me} was removed from the network configuration and cannot serve clients until it is \
+             added back"
+        );
+    } else {
+        // Log reference: The store was unreachable for longer than the autonomy period, or the
+        // frontend was declared down. The frontend loses its ranges and starts a new session
+        // automatically. Raise the pools' `autonomy` to tolerate longer outages.
+        tracing::warn!(
+            event = "session_over",
+            "the session has ended: the store was unreachable for longer than `autonomy`, or this \
+             frontend was declared down. It has lost its ranges and is starting a new session"
         );
     }
 }

@@ -7,7 +7,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::StreamExt;
+use futures::{Stream, StreamExt};
 use leasehold_frontend_core::engine::PreparedNetwork;
 use leasehold_model::network::Network;
 use leasehold_model::session::{FromStore, RefusalReason, Refused, StoreEvent, ToStore};
@@ -21,7 +21,7 @@ use leasehold_proto_grpc::tls::{
     ExpectedServer, Progress, Security, connector, endpoint, prefetch,
 };
 use parking_lot::Mutex;
-use tokio::sync::{oneshot, watch};
+use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, timeout};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
@@ -101,6 +101,64 @@ struct PeerInfo {
     welcomed_at: Option<Instant>,
     has_requested_journal: bool,
     stores: Vec<String>,
+}
+
+impl PeerInfo {
+    /// Remembers the member addresses that the node has advertised, and saves them for the next start.
+    fn learn_stores(&mut self, addresses: &[String], security: &Security) {
+        if addresses.is_empty() {
+            return;
+        }
+
+        addresses.clone_into(&mut self.stores);
+        if let Some(files) = security.files() {
+            let cert = files.cert.clone();
+            let addresses = self.stores.clone();
+            tokio::task::spawn_blocking(move || members::save_addresses(&cert, addresses));
+        }
+    }
+
+    /// Notes and logs what a message from the node at `store` says about the connection.
+    fn observe(
+        &mut self,
+        message: &FromStore,
+        config: &SessionConfig,
+        store: &str,
+        state: &watch::Sender<SessionState>,
+    ) {
+        match message {
+            FromStore::Welcome(welcome) => {
+                self.welcomed_at = Some(Instant::now());
+                let suffix = if welcome.resumed {
+                    "; session resumed"
+                } else {
+                    ""
+                };
+                tracing::info!(
+                    event = "store_connected",
+                    "connected to the store at {store}{suffix}"
+                );
+                state.send_replace(SessionState::Connected {
+                    address: store.to_owned(),
+                    epoch: welcome.epoch,
+                });
+            }
+            FromStore::JournalRequest(_) if !self.has_requested_journal => {
+                self.has_requested_journal = true;
+                tracing::info!(
+                    event = "journal_accepted",
+                    "reporting the updates in the journal of the previous process"
+                );
+            }
+            FromStore::HeartbeatAck { .. } => {
+                // Keep the other nodes' addresses current, because DNS may fail together with this node.
+                for address in config.stores.iter().chain(&self.stores) {
+                    prefetch(address);
+                }
+            }
+            _ => {}
+        }
+    }
 }
 
 /// Connects to a node and carries messages until the connection ends.
@@ -193,28 +251,11 @@ async fn forward_messages(
         progress: client.progress.clone(),
         ..CommitWatchdog::default()
     });
-    let watchdog = Arc::clone(&commits);
 
     // The transport keeps the outgoing half of the stream open even after the incoming half ends. Close it when this
     // function returns, or the store would keep a stale connection.
     let (_stop_guard, stopped) = oneshot::channel::<()>();
-
-    let security = config.security.clone();
-    let report = config.report.clone();
-    let mut process_due = Instant::now();
-    let outgoing = ReceiverStream::new(queue)
-        .take_until(stopped)
-        .map(move |message| {
-            watchdog.record_sent(&message, Instant::now());
-            let mut raw = v1::FrontendMessage::from(&message);
-            if let Some(v1::frontend_message::Body::Heartbeat(heartbeat)) = &mut raw.body
-                && Instant::now() >= process_due
-            {
-                process_due = Instant::now() + PROCESS_INFO_INTERVAL;
-                attach_process_info(heartbeat, &report, &security);
-            }
-            raw
-        });
+    let outgoing = outgoing_stream(queue, config, Arc::clone(&commits)).take_until(stopped);
 
     let call = timeout(WELCOME_TIMEOUT, client.rpc.session(outgoing));
     let mut incoming = call
@@ -241,52 +282,15 @@ async fn forward_messages(
         };
 
         let message = FromStore::try_from(&raw)?;
-        if !raw.store_addresses.is_empty() {
-            peer.stores.clone_from(&raw.store_addresses);
-            if let Some(files) = config.security.files() {
-                let cert = files.cert.clone();
-                let addresses = peer.stores.clone();
-                tokio::task::spawn_blocking(move || members::save_addresses(&cert, addresses));
-            }
-        }
+        peer.learn_stores(&raw.store_addresses, &config.security);
         drop(raw);
 
         commits.record_received(&message, Instant::now());
-        let mut refused = None;
-        match &message {
-            FromStore::Welcome(welcome) => {
-                peer.welcomed_at = Some(Instant::now());
-                tracing::info!(
-                    event = "store_connected",
-                    "connected to the store at {store}{}",
-                    if welcome.resumed {
-                        "; session resumed"
-                    } else {
-                        ""
-                    }
-                );
-                state.send_replace(SessionState::Connected {
-                    address: store.to_owned(),
-                    epoch: welcome.epoch,
-                });
-            }
-            FromStore::JournalRequest(_)
-                if !std::mem::replace(&mut peer.has_requested_journal, true) =>
-            {
-                tracing::info!(
-                    event = "journal_accepted",
-                    "reporting the updates in the journal of the previous process"
-                );
-            }
-            FromStore::HeartbeatAck { .. } => {
-                // Keep the other nodes' addresses current, because DNS may fail together with this node.
-                for address in config.stores.iter().chain(&peer.stores) {
-                    prefetch(address);
-                }
-            }
-            FromStore::Refused(refusal) => refused = Some(refusal.clone()),
-            _ => {}
-        }
+        peer.observe(&message, config, store, state);
+        let refused = match &message {
+            FromStore::Refused(refusal) => Some(refusal.clone()),
+            _ => None,
+        };
 
         // This task keeps the last reference to each network, so that the packet thread does not have to free it.
         networks.retain(PreparedNetwork::is_in_use);
@@ -305,6 +309,29 @@ async fn forward_messages(
             return Err(CloseReason::CommitStalled);
         }
     }
+}
+
+/// The packet thread's messages in their wire form. `watchdog` sees each one as it is sent.
+fn outgoing_stream(
+    queue: mpsc::Receiver<ToStore>,
+    config: &SessionConfig,
+    watchdog: Arc<CommitWatchdog>,
+) -> impl Stream<Item = v1::FrontendMessage> + use<> {
+    let security = config.security.clone();
+    let report = config.report.clone();
+    let mut process_due = Instant::now();
+
+    ReceiverStream::new(queue).map(move |message| {
+        watchdog.record_sent(&message, Instant::now());
+        let mut raw = v1::FrontendMessage::from(&message);
+        if let Some(v1::frontend_message::Body::Heartbeat(heartbeat)) = &mut raw.body
+            && Instant::now() >= process_due
+        {
+            process_due = Instant::now() + PROCESS_INFO_INTERVAL;
+            attach_process_info(heartbeat, &report, &security);
+        }
+        raw
+    })
 }
 
 /// The network that is active after a message, if the message has one.
