@@ -8,6 +8,8 @@
 //! The futures are boxed because a crate that awaits another crate's async fn compiles it again. Here that would be
 //! all of openraft and tonic, once for the binary and once for each test.
 
+mod services;
+
 use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -16,23 +18,16 @@ use std::{fmt, io};
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use leasehold_proto_grpc::feed::CHUNK_LEN_MAX;
 use leasehold_proto_grpc::forward::Authenticate;
 use leasehold_proto_grpc::process::process_info;
-use leasehold_proto_grpc::services::admin_server::AdminServer;
-use leasehold_proto_grpc::services::credentials_server::CredentialsServer;
-use leasehold_proto_grpc::services::frontend_session_server::FrontendSessionServer;
-use leasehold_proto_grpc::services::leases_server::LeasesServer;
-use leasehold_proto_grpc::services::members_server::MembersServer;
-use leasehold_proto_grpc::services::recovery_server::RecoveryServer;
 use leasehold_proto_grpc::tls::{self, ConnectionLimits, Incoming, Security};
 use leasehold_store_core::manager::ManagerSettings;
 use leasehold_store_raft::rocks::DiskError;
-use leasehold_store_raft::{Formation, MAX_MESSAGE_BYTES, NodeMetrics, RaftNode, TimedLock};
+use leasehold_store_raft::{Connector, Formation, NodeMetrics, RaftNode, TimedLock};
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use parking_lot::Mutex;
 use tokio::net::TcpListener;
-use tokio::sync::{Notify, Semaphore, mpsc, watch};
+use tokio::sync::{Notify, mpsc, watch};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use tonic::service::Routes;
@@ -49,24 +44,17 @@ use crate::metrics::{self, HealthSampler, NodeHealth, StoreMetrics};
 use crate::outbox::Outbox;
 use crate::replica::search::maintain_index;
 use crate::replica::{Replica, SharedReplica};
-use crate::service::admin::AdminService;
 use crate::service::audit::attach_path;
 use crate::service::authenticate::Authenticator;
-use crate::service::credentials::CredentialsService;
-use crate::service::leases::LeasesService;
-use crate::service::members::{self, MembersService};
+use crate::service::members;
 use crate::service::recovery::RecoveryService;
-use crate::service::session::{MESSAGE_BYTES_MAX, SessionService};
+use services::Services;
 
 /// The number of open files that a node needs. It may have five databases (log, state, history, a snapshot sent, one received)
 /// with 512 files each, and its connections.
 const FILES_NEEDED: u64 = 4096;
 /// Capacity of the queue for administrators' commands.
 const ADMIN_QUEUE: usize = 16;
-/// Concurrency limit for history queries and, separately, for backups.
-const DISK_READERS: usize = 2;
-/// Maximum number of concurrent event and pool watches.
-const WATCHES_MAX: usize = 256;
 /// How long to wait for a killed predecessor to exit. It may have a lot of memory to release.
 const PREDECESSOR_TIMEOUT: Duration = Duration::from_secs(10);
 const PREDECESSOR_POLL: Duration = Duration::from_millis(100);
@@ -148,16 +136,7 @@ impl StoreProcess {
         )
         .await?;
         node.set_process(process_info(&security));
-
-        if config.restore.is_some() && replica.lock().machine.cluster().is_some() {
-            // Log reference: `--restore` was ignored because the data directory is not empty. Remove the flag. To
-            // restore, run `leasehold recover`.
-            tracing::warn!(
-                event = "restore_passed_over",
-                "--restore ignored: the data directory already belongs to a cluster. To restore, run \
-                 `leasehold recover FILE`"
-            );
-        }
+        warn_if_restore_is_ignored(&config, &replica);
 
         let (commands, waiting) = mpsc::channel(ADMIN_QUEUE);
         let (sender, leading) = watch::channel(false);
@@ -168,67 +147,14 @@ impl StoreProcess {
             leading: leading.clone(),
         };
 
-        let leases = LeasesService::new(node.clone());
-        let admin = Arc::new(AdminService {
-            node: node.clone(),
-            replica: Arc::clone(&replica),
-            commands,
-            applying: tokio::sync::Mutex::default(),
-            name: config.name.clone(),
-            cluster: config.cluster.clone(),
-            history_reads: Arc::new(Semaphore::new(DISK_READERS)),
-            backups: Arc::new(Semaphore::new(DISK_READERS)),
-            watches: Arc::new(Semaphore::new(WATCHES_MAX)),
-            lists: Arc::default(),
-        });
-        let credentials = CredentialsService {
-            admin: Arc::clone(&admin),
-            security: security.clone(),
-        };
-        credentials.enforce_revocations();
+        let services = Services::new(&node, &config, &security, commands, forms_cluster)?;
+        services.credentials.enforce_revocations();
 
         let stop = CancellationToken::new();
         let (ended, stopped) = watch::channel(None);
-        let (health, health_service) = tonic_health::server::health_reporter();
-        let reflection = || {
-            tonic_reflection::server::Builder::configure()
-                .register_encoded_file_descriptor_set(leasehold_proto::DESCRIPTORS)
-                .register_encoded_file_descriptor_set(tonic_health::pb::FILE_DESCRIPTOR_SET)
-        };
-        let reflection_error =
-            |error: tonic_reflection::server::Error| StartError::Descriptors(error.to_string());
-
-        let session = SessionService::new(node.clone());
-        let recovery = Arc::new(RecoveryService::new(
-            node.clone(),
-            &config,
-            Arc::clone(&session.hellos),
-            forms_cluster,
-        ));
-        let session = FrontendSessionServer::new(session)
-            .max_decoding_message_size(MESSAGE_BYTES_MAX)
-            .max_encoding_message_size(MAX_MESSAGE_BYTES);
-        let services = Routes::new(session)
-            .add_service(CredentialsServer::new(credentials.clone()))
-            .add_service(MembersServer::new(MembersService {
-                admin: Arc::clone(&admin),
-            }))
-            .add_service(
-                AdminServer::from_arc(admin)
-                    .max_decoding_message_size(MAX_MESSAGE_BYTES)
-                    .max_encoding_message_size(MAX_MESSAGE_BYTES),
-            )
-            .add_service(LeasesServer::new(leases.clone()).max_encoding_message_size(CHUNK_LEN_MAX))
-            .add_service(RecoveryServer::from_arc(Arc::clone(&recovery)))
-            .add_service(node.service())
-            .add_service(health_service)
-            .add_service(reflection().build_v1().map_err(reflection_error)?)
-            // Python's library and older tools support only this version.
-            .add_service(reflection().build_v1alpha().map_err(reflection_error)?);
-
         let authenticator = Authenticator::new(&node, &config.cluster, &security);
         let server = tokio::spawn(serve(
-            services.prepare(),
+            services.routes,
             authenticator,
             incoming,
             stop.clone(),
@@ -249,9 +175,9 @@ impl StoreProcess {
         let mut tasks = vec![
             tokio::spawn(sampler.run(health_sender)),
             tokio::spawn(Arc::clone(&backups).run()),
-            tokio::spawn(credentials.clone().serve_joins(joins)),
-            tokio::spawn(credentials.maintain()),
-            tokio::spawn(leases.follow()),
+            tokio::spawn(services.credentials.clone().serve_joins(joins)),
+            tokio::spawn(services.credentials.maintain()),
+            tokio::spawn(services.leases.follow()),
             tokio::spawn(crate::first_start::record(node.clone(), config.clone())),
             tokio::spawn(maintain_index(Arc::clone(node.replica()))),
             tokio::spawn(members::record_joins(node.clone())),
@@ -259,28 +185,11 @@ impl StoreProcess {
             tokio::spawn(integrations::run(outbox.clone(), integrations.subscribe())),
             tokio::spawn(integrations::watch_missing(outbox)),
             tokio::spawn(lead(leader, ended.clone())),
-            tokio::spawn(restart_for_plan(recovery, ended.clone())),
-            tokio::spawn(report_health(health, leading.clone())),
+            tokio::spawn(restart_for_plan(services.recovery, ended.clone())),
+            tokio::spawn(report_health(services.health, leading.clone())),
             tokio::spawn(watch_failures(node.stopped(), fatal_error, ended)),
         ];
-
-        if let Some(restore) = &config.restore {
-            tasks.push(tokio::spawn(history_tasks::restore(
-                history.clone(),
-                restore.file.clone(),
-            )));
-        }
-        if let Some(history) = history {
-            tasks.push(tokio::spawn(history_tasks::fill_gaps(
-                Arc::clone(&history),
-                node.clone(),
-                connector,
-            )));
-            tasks.push(tokio::spawn(history_tasks::write_lines(Arc::clone(
-                &history,
-            ))));
-            tasks.push(tokio::spawn(history_tasks::drop_old_days(history)));
-        }
+        tasks.extend(spawn_history_tasks(history, &config, &node, connector));
 
         tracing::info!(event = "store_up", name = %config.name, cluster = %config.cluster, %address, "the store node is up");
         Ok(StoreHandle {
@@ -299,6 +208,42 @@ impl StoreProcess {
             server: Mutex::new(Some(server)),
         })
     }
+}
+
+fn warn_if_restore_is_ignored(config: &StoreConfig, replica: &SharedReplica) {
+    if config.restore.is_some() && replica.lock().machine.cluster().is_some() {
+        // Log reference: `--restore` was ignored because the data directory is not empty. Remove the flag. To
+        // restore, run `leasehold recover`.
+        tracing::warn!(
+            event = "restore_passed_over",
+            "--restore ignored: the data directory already belongs to a cluster. To restore, run \
+             `leasehold recover FILE`"
+        );
+    }
+}
+
+/// Starts the tasks that restore, complete, write out and trim the lease history.
+fn spawn_history_tasks(
+    history: Option<Arc<History>>,
+    config: &StoreConfig,
+    node: &RaftNode<Replica>,
+    connector: Connector,
+) -> Vec<JoinHandle<()>> {
+    let mut tasks = Vec::new();
+    if let Some(restore) = &config.restore {
+        let restoring = history_tasks::restore(history.clone(), restore.file.clone());
+        tasks.push(tokio::spawn(restoring));
+    }
+
+    if let Some(history) = history {
+        let filling = history_tasks::fill_gaps(Arc::clone(&history), node.clone(), connector);
+        tasks.extend([
+            tokio::spawn(filling),
+            tokio::spawn(history_tasks::write_lines(Arc::clone(&history))),
+            tokio::spawn(history_tasks::drop_old_days(history)),
+        ]);
+    }
+    tasks
 }
 
 /// Binds the listener, retrying while the port is in use, since an earlier process may still be exiting.

@@ -18,7 +18,7 @@ use super::commit::{CHANGE_TIMEOUT, commit_change, update_roster};
 use crate::clock;
 use crate::config::NodeAddress;
 use crate::inner::Inner;
-use crate::metrics::{self, NodeRole};
+use crate::metrics::{self, MemberMetrics, NodeRole};
 use crate::network::probe;
 
 /// An incarnation seen within this time may be alive even if it does not respond now.
@@ -69,22 +69,8 @@ pub(crate) async fn step(inner: &Inner, node: &v1::RaftMember, has_data: bool) -
         .iter()
         .filter(|member| member.node.name == node.name && member.raft_id != node.raft_id)
         .collect();
-    for member in &earlier {
-        match check_liveness(inner, member.raft_id, &member.node, member.seen_ago).await {
-            Liveness::Alive => {
-                return Outcome::Refused(format!(
-                    "the name `{}` is in use by a running node at {}; rename this node or stop the other one",
-                    node.name, member.node.address
-                ));
-            }
-            Liveness::Unknown => {
-                return Outcome::Retry(format!(
-                    "the previous instance of `{}` was active recently",
-                    node.name
-                ));
-            }
-            Liveness::Dead => {}
-        }
+    if let Some(outcome) = object_if_running(inner, &node.name, &earlier).await {
+        return outcome;
     }
 
     let known = status
@@ -97,26 +83,7 @@ pub(crate) async fn step(inner: &Inner, node: &v1::RaftMember, has_data: bool) -
 
     // A new incarnation starts as a learner.
     let Some(known) = known else {
-        let mut member = NodeAddress {
-            name: node.name.clone(),
-            address: node.address.clone(),
-        };
-        if !earlier.is_empty() {
-            // A new address in the membership overrides all node files, so it must be reachable by other nodes.
-            inner.channels.detect_move(&node.name, &node.address).await;
-            member = inner.channels.resolve(&member);
-        }
-
-        tracing::info!(
-            event = "node_joins",
-            "{} is joining and must catch up before it can vote",
-            node.name
-        );
-        let added = commit_change(
-            inner,
-            ChangeMembers::AddNodes(BTreeMap::from([(node.raft_id, member)])),
-        )
-        .await;
+        let added = add_learner(inner, node, !earlier.is_empty()).await;
         let entries_behind = status.last_log.map_or(0, |index| index.saturating_add(1));
         return added.map_or_else(Outcome::Retry, |()| {
             Outcome::Learning(v1::RaftLearning { entries_behind })
@@ -149,6 +116,61 @@ pub(crate) async fn step(inner: &Inner, node: &v1::RaftMember, has_data: bool) -
         return Outcome::Learning(v1::RaftLearning { entries_behind });
     }
 
+    promote(inner, node, old_voters).await
+}
+
+/// The response to a node whose name an `earlier` incarnation still uses, or may use. `None` if they are all dead.
+async fn object_if_running(
+    inner: &Inner,
+    name: &str,
+    earlier: &[&MemberMetrics],
+) -> Option<Outcome> {
+    for member in earlier {
+        match check_liveness(inner, member.raft_id, &member.node, member.seen_ago).await {
+            Liveness::Alive => {
+                return Some(Outcome::Refused(format!(
+                    "the name `{name}` is in use by a running node at {}; rename this node or stop the other one",
+                    member.node.address
+                )));
+            }
+            Liveness::Unknown => {
+                return Some(Outcome::Retry(format!(
+                    "the previous instance of `{name}` was active recently"
+                )));
+            }
+            Liveness::Dead => {}
+        }
+    }
+    None
+}
+
+/// Adds a new incarnation as a learner. `is_replacement` is set if the membership has an earlier one.
+async fn add_learner(
+    inner: &Inner,
+    node: &v1::RaftMember,
+    is_replacement: bool,
+) -> Result<(), String> {
+    let mut member = NodeAddress {
+        name: node.name.clone(),
+        address: node.address.clone(),
+    };
+    if is_replacement {
+        // A new address in the membership overrides all node files, so it must be reachable by other nodes.
+        inner.channels.detect_move(&node.name, &node.address).await;
+        member = inner.channels.resolve(&member);
+    }
+
+    tracing::info!(
+        event = "node_joins",
+        "{} is joining and must catch up before it can vote",
+        node.name
+    );
+    let learners = BTreeMap::from([(node.raft_id, member)]);
+    commit_change(inner, ChangeMembers::AddNodes(learners)).await
+}
+
+/// Makes a learner a voter. The same change removes `old_voters`, its earlier incarnations.
+async fn promote(inner: &Inner, node: &v1::RaftMember, old_voters: BTreeSet<u64>) -> Outcome {
     let suffix = if old_voters.is_empty() {
         ""
     } else {
@@ -159,6 +181,7 @@ pub(crate) async fn step(inner: &Inner, node: &v1::RaftMember, has_data: bool) -
         "{} has caught up and is becoming a voter{suffix}",
         node.name
     );
+
     let swap = vec![
         ChangeMembers::AddVoterIds(BTreeSet::from([node.raft_id])),
         ChangeMembers::RemoveVoters(old_voters),
