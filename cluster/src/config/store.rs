@@ -1,7 +1,7 @@
 //! The store node file. Loading it does not open the data directory, sockets or certificates.
 
 use std::net::SocketAddr;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use jiff::Timestamp;
@@ -108,13 +108,7 @@ fn read<'d>(mut root: Table<'d>, problems: &'d Problems<'d>) -> Option<StoreFile
         "specify the cluster name used in the certificates",
         name("cluster name"),
     );
-    let data = store.required("data", "specify this node's data directory", |text| {
-        if text.is_empty() {
-            Err("must not be empty; specify a directory".to_owned())
-        } else {
-            Ok(problems.source.resolve(text))
-        }
-    });
+    let data = read_data_dir(&mut store, problems.source);
     let listen = store.required(
         "listen",
         "specify the address and port to listen on, such as \"[::]:7547\"",
@@ -122,13 +116,11 @@ fn read<'d>(mut root: Table<'d>, problems: &'d Problems<'d>) -> Option<StoreFile
     );
 
     let bootstrap = store.bool("bootstrap").is_none_or(|allowed| allowed.value);
-    let bootstrap_until = store.parsed("bootstrap_until", |text| {
-        text.parse::<Timestamp>()
-            .map_err(|_| "expected a time such as \"2030-01-31T12:00:00Z\"".to_owned())
-    });
+    let bootstrap_until = store.parsed("bootstrap_until", parse_unix_secs);
     let (nodes, mut addresses) = read_nodes(&mut store, own_name.as_ref());
     store.finish();
 
+    // Without TLS, every address must be a loopback address, including the one to listen on.
     if let Some(listen) = &listen {
         let address = Located {
             value: listen.value.to_string(),
@@ -147,27 +139,15 @@ fn read<'d>(mut root: Table<'d>, problems: &'d Problems<'d>) -> Option<StoreFile
 
     let log = read_log(&mut root);
     let metrics = read_metrics(&mut root);
+    let data_dir = data.as_deref();
     let history = history::read(
         &mut root,
         problems.source,
-        data.as_ref().map_or(Path::new(""), |data| &data.value),
+        data_dir.unwrap_or(Path::new("")),
     );
-    let backup = backup::read(
-        &mut root,
-        problems.source,
-        data.as_ref().map(|data| data.value.as_path()),
-        history.is_some(),
-    );
+    let backup = backup::read(&mut root, problems.source, data_dir, history.is_some());
     let timing = read_raft(&mut root);
-    let dns_keys = root.table("dns").and_then(|mut table| {
-        let keys = table.required(
-            "keys",
-            "specify the file that contains the TSIG keys for DNS updates",
-            |text| Ok(problems.source.resolve(text)),
-        );
-        table.finish();
-        Some(keys?.value)
-    });
+    let dns_keys = read_dns_keys(&mut root, problems.source);
     let http = http::read(&mut root, problems.source, security.as_ref());
     let hooks = hooks::read(&mut root, problems.source);
     let lookups = lookups::read(&mut root, problems.source);
@@ -182,12 +162,12 @@ fn read<'d>(mut root: Table<'d>, problems: &'d Problems<'d>) -> Option<StoreFile
     let mut process = StoreConfig {
         name,
         cluster: cluster?.value,
-        data_dir: data?.value,
+        data_dir: data?,
         listen,
         advertise: advertise.unwrap_or_else(|| listen.to_string()),
         nodes,
         bootstrap,
-        bootstrap_until_unix_secs: bootstrap_until.map(|time| time.value.as_second()),
+        bootstrap_until_unix_secs: bootstrap_until.map(|secs| secs.value),
         security: security?,
         timing,
         on_damage: OnDamage::default(),
@@ -210,6 +190,34 @@ fn read<'d>(mut root: Table<'d>, problems: &'d Problems<'d>) -> Option<StoreFile
         log,
         metrics,
     })
+}
+
+fn read_data_dir(store: &mut Table<'_>, source: &Source) -> Option<PathBuf> {
+    let data = store.required("data", "specify this node's data directory", |text| {
+        if text.is_empty() {
+            Err("must not be empty; specify a directory".to_owned())
+        } else {
+            Ok(source.resolve(text))
+        }
+    });
+    Some(data?.value)
+}
+
+fn parse_unix_secs(text: &str) -> Result<i64, String> {
+    text.parse()
+        .map(Timestamp::as_second)
+        .map_err(|_| "expected a time such as \"2030-01-31T12:00:00Z\"".to_owned())
+}
+
+fn read_dns_keys(root: &mut Table<'_>, source: &Source) -> Option<PathBuf> {
+    let mut table = root.table("dns")?;
+    let keys = table.required(
+        "keys",
+        "specify the file that contains the TSIG keys for DNS updates",
+        |text| Ok(source.resolve(text)),
+    );
+    table.finish();
+    Some(keys?.value)
 }
 
 /// Returns the valid nodes, and their addresses with the key path of each.

@@ -8,7 +8,7 @@ use toml::de::DeValue;
 use super::keys::narrow;
 use super::location::Locations;
 use super::reader::NetworkReader;
-use crate::parser::{Table, type_name};
+use crate::parser::{Located, Table, type_name};
 
 impl NetworkReader {
     /// Reads the definitions. This comes first, since all options may use them.
@@ -82,78 +82,137 @@ impl NetworkReader {
         let raw = table.table("raw");
         let dictionary = self.dictionary.as_ref()?;
 
-        let mut unset = Vec::new();
-        // A stored network may define a custom option of this name, which takes precedence.
-        if dictionary.code_of(None, "unset").is_none() {
-            let paths = table.list("unset", |text| {
-                dictionary
-                    .parse_path(text)
-                    .map_err(|error| error.to_string())
-            });
-            unset.extend(paths.iter().map(|path| path.value));
-        }
-
-        // Expressions and values that switch an option off are taken out first. The rest is
-        // encoded.
-        let mut computed: Vec<v1::ComputedOption> = Vec::new();
-        let mut encode = |is_raw: bool, key: &str, value: Value| {
-            let encoder = if is_raw {
-                Dictionary::encode_raw
-            } else {
-                Dictionary::encode
-            };
-            let is_valid = |value| encoder(dictionary, key, &value).is_ok();
-            let known = computed.len();
-            let rest = dictionary.take_computed(key, value, &is_valid, &mut computed);
-            for option in &mut computed[known..] {
-                option.raw = is_raw;
-            }
-            let Some(value) = rest else {
-                return Ok(Vec::new());
-            };
-
-            let rest = if inherits {
-                dictionary.take_unset(key, value, &is_valid, &mut unset)
-            } else {
-                Some(value)
-            };
-            rest.map_or(Ok(Vec::new()), |value| encoder(dictionary, key, &value))
-        };
-
-        let mut parsed = Vec::new();
-        let mut is_valid = read_values(&mut table, &mut parsed, |name, value| {
-            encode(false, name, value)
-        });
+        let mut scope = ScopeReader::new(dictionary, inherits);
+        scope.read_unset(&mut table);
+        scope.read_values(&mut table, Keys::Names);
         if let Some(mut raw) = raw {
-            is_valid &= read_values(&mut raw, &mut parsed, |code, value| {
-                encode(true, code, value)
-            });
+            scope.read_values(&mut raw, Keys::RawCodes);
         }
 
-        unset.sort_by_key(|path| (path.code, path.enterprise, path.sub_option));
-        unset.dedup();
-        parsed.sort_by_key(|LocatedInstance { instance, .. }| {
+        scope.sort();
+        scope.check_forced(&table, &forced);
+        scope.finish(&forced, locations)
+    }
+}
+
+/// What the keys of a table of options are.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Keys {
+    Names,
+    /// The table `raw`, whose values are bytes.
+    RawCodes,
+}
+
+/// Collects the options of one scope.
+struct ScopeReader<'d> {
+    dictionary: &'d Dictionary,
+    inherits: bool,
+    values: Vec<LocatedInstance>,
+    computed: Vec<v1::ComputedOption>,
+    unset: Vec<v1::OptionPath>,
+    /// Whether a value was reported as invalid, and is therefore missing here.
+    has_errors: bool,
+}
+
+impl<'d> ScopeReader<'d> {
+    fn new(dictionary: &'d Dictionary, inherits: bool) -> Self {
+        Self {
+            dictionary,
+            inherits,
+            values: Vec::new(),
+            computed: Vec::new(),
+            unset: Vec::new(),
+            has_errors: false,
+        }
+    }
+
+    fn read_unset(&mut self, table: &mut Table<'_>) {
+        // A stored network may define a custom option of this name, which takes precedence.
+        if self.dictionary.code_of(None, "unset").is_some() {
+            return;
+        }
+
+        let paths = table.list("unset", |text| {
+            self.dictionary
+                .parse_path(text)
+                .map_err(|error| error.to_string())
+        });
+        self.unset.extend(paths.iter().map(|path| path.value));
+    }
+
+    /// Reads all keys that are left in a table.
+    fn read_values(&mut self, table: &mut Table<'_>, keys: Keys) {
+        for (key, at, written) in table.rest() {
+            match value_of(written).and_then(|value| self.encode(keys, key, value)) {
+                Ok(instances) => {
+                    let path = table.field(key);
+                    let locations = instance_offsets(written, at, instances.len());
+                    let located = instances.into_iter().zip(locations);
+                    self.values
+                        .extend(located.map(|(instance, at)| LocatedInstance {
+                            instance,
+                            path: path.clone(),
+                            at,
+                        }));
+                }
+                Err(error) => {
+                    table.problem(offset_of(written, at, &error.steps), key, error.to_string());
+                    self.has_errors = true;
+                }
+            }
+        }
+    }
+
+    /// Encodes a value, after taking out its expressions and the parts that switch an option off.
+    fn encode(&mut self, keys: Keys, key: &str, value: Value) -> Result<Vec<Instance>, ValueError> {
+        let dictionary = self.dictionary;
+        let encode = |value: Value| match keys {
+            Keys::Names => dictionary.encode(key, &value),
+            Keys::RawCodes => dictionary.encode_raw(key, &value),
+        };
+        let is_encodable = |value| encode(value).is_ok();
+
+        let known = self.computed.len();
+        let mut rest = dictionary.take_computed(key, value, &is_encodable, &mut self.computed);
+        for option in &mut self.computed[known..] {
+            option.raw = keys == Keys::RawCodes;
+        }
+
+        if self.inherits {
+            rest = rest.and_then(|value| {
+                dictionary.take_unset(key, value, &is_encodable, &mut self.unset)
+            });
+        }
+        rest.map_or(Ok(Vec::new()), encode)
+    }
+
+    fn sort(&mut self) {
+        let order = |path: v1::OptionPath| (path.code, path.enterprise, path.sub_option);
+        self.unset.sort_by_key(|path| order(*path));
+        self.unset.dedup();
+        self.computed.sort_by_key(|option| option.path.map(order));
+        self.values.sort_by_key(|LocatedInstance { instance, .. }| {
             (instance.code, enterprise_of(instance.code, &instance.data))
         });
-        computed.sort_by_key(|option| {
-            option
-                .path
-                .map(|path| (path.code, path.enterprise, path.sub_option))
-        });
+    }
 
-        let mut names: Vec<String> = parsed
-            .iter()
-            .map(|parsed| dictionary.name_of(&parsed.instance))
-            .collect();
-        names.extend(
-            computed
-                .iter()
-                .map(|option| dictionary.name_of_computed(option)),
-        );
-        let is_set = |force: &String| names.iter().any(|name| is_named(name, force));
+    /// Reports the first entry of `force` that names no option of this scope.
+    fn check_forced(&self, table: &Table<'_>, forced: &[Located<String>]) {
+        // An entry may name the option whose error has been reported already.
+        if forced.is_empty() || self.has_errors {
+            return;
+        }
 
-        // An option that failed to parse is missing from `names`, and has been reported already.
-        if is_valid && let Some(force) = forced.iter().find(|force| !is_set(&force.value)) {
+        let mut names = Vec::new();
+        for value in &self.values {
+            names.push(self.dictionary.name_of(&value.instance));
+        }
+        for option in &self.computed {
+            names.push(self.dictionary.name_of_computed(option));
+        }
+
+        let is_set = |force: &str| names.iter().any(|name| is_named(name, force));
+        if let Some(force) = forced.iter().find(|force| !is_set(&force.value)) {
             let suggestion = did_you_mean(&force.value, names.iter().map(String::as_str));
             let message = format!(
                 "cannot force `{}` because it is not set in this table{suggestion}",
@@ -161,30 +220,38 @@ impl NetworkReader {
             );
             table.problem(force.at, "force", message);
         }
+    }
 
-        for (option, name) in computed.iter_mut().zip(&names[parsed.len()..]) {
-            option.forced = forced.iter().any(|force| is_named(name, &force.value));
+    /// Marks the `forced` options, and records where each value is written. `None` if the scope is empty.
+    fn finish(
+        mut self,
+        forced: &[Located<String>],
+        locations: &mut Locations,
+    ) -> Option<v1::DhcpOptions> {
+        let is_forced = |name: &str| forced.iter().any(|force| is_named(name, &force.value));
+        for option in &mut self.computed {
+            option.forced = is_forced(&self.dictionary.name_of_computed(option));
         }
+
         let mut options = Vec::new();
         let mut found = Vec::new();
-        for (LocatedInstance { instance, path, at }, name) in parsed.into_iter().zip(&names) {
+        for LocatedInstance { instance, path, at } in self.values {
             options.push(v1::DhcpOption {
+                forced: is_forced(&self.dictionary.name_of(&instance)),
                 code: instance.code.into(),
                 data: instance.data,
-                forced: forced.iter().any(|force| is_named(name, &force.value)),
             });
             found.push((at, path));
         }
         locations.set_options(found);
 
-        (!options.is_empty() || !unset.is_empty() || !computed.is_empty()).then_some(
-            v1::DhcpOptions {
-                options,
-                unset,
-                computed,
-                ..v1::DhcpOptions::default()
-            },
-        )
+        let is_empty = options.is_empty() && self.unset.is_empty() && self.computed.is_empty();
+        (!is_empty).then_some(v1::DhcpOptions {
+            options,
+            unset: self.unset,
+            computed: self.computed,
+            ..v1::DhcpOptions::default()
+        })
     }
 }
 
@@ -199,34 +266,6 @@ struct LocatedInstance {
     /// The path of its key.
     path: String,
     at: usize,
-}
-
-/// Reads all keys that are left in a table. Returns `false` if one of them has an error.
-fn read_values(
-    table: &mut Table<'_>,
-    parsed: &mut Vec<LocatedInstance>,
-    mut encode: impl FnMut(&str, Value) -> Result<Vec<Instance>, ValueError>,
-) -> bool {
-    let mut is_valid = true;
-    for (key, at, written) in table.rest() {
-        match value_of(written).and_then(|value| encode(key, value)) {
-            Ok(instances) => {
-                let path = table.field(key);
-                let locations = instance_offsets(written, at, instances.len());
-                let located = instances.into_iter().zip(locations);
-                parsed.extend(located.map(|(instance, at)| LocatedInstance {
-                    instance,
-                    path: path.clone(),
-                    at,
-                }));
-            }
-            Err(error) => {
-                table.problem(offset_of(written, at, &error.steps), key, error.to_string());
-                is_valid = false;
-            }
-        }
-    }
-    is_valid
 }
 
 /// The offset of each instance. Multiple instances are written as an array or table with one entry each.
