@@ -20,6 +20,7 @@ pub mod unavailable;
 #[allow(
     clippy::all,
     clippy::allow_attributes_without_reason,
+    clippy::too_many_lines,
     unused_qualifications,
     reason = "generated code"
 )]
