@@ -16,7 +16,38 @@ const CLIENT_ID: &str = "option[1].hex";
 /// A longer precondition becomes a class, so that a chain of branches does not repeat all earlier tests.
 const PRECONDITION_LEN_MAX: usize = 160;
 
-/// The membership criteria of a class.
+/// What the `match` and `spawn` statements of a class say.
+struct Criteria {
+    /// The test that all members pass.
+    condition: Option<String>,
+    /// The expression that is compared with the keys of the subclasses.
+    value: Option<String>,
+    /// Whether all of the criteria could be converted.
+    is_complete: bool,
+}
+
+impl Criteria {
+    /// The members of the subclasses with these keys.
+    fn members(&self, keys: &[Vec<u8>]) -> Members {
+        // A class with only some of its criteria would match too many clients, so it gets no members instead.
+        if !self.is_complete {
+            return Members::default();
+        }
+
+        let compared = self.value.as_ref().map(|value| (value, keys));
+        Members::new(self.condition.as_ref(), compared)
+    }
+
+    fn text_len(&self) -> usize {
+        self.condition
+            .iter()
+            .chain(&self.value)
+            .map(String::len)
+            .sum()
+    }
+}
+
+/// The membership criteria of a converted class.
 #[derive(Default)]
 struct Members {
     test: Option<String>,
@@ -141,83 +172,15 @@ impl<'s> Conversion<'s> {
             }
 
             let subclasses = subclasses.remove(&dhcpd_name).unwrap_or_default();
-            let mut condition = None;
-            let mut value = None;
-            let mut is_complete = true;
-            for statement in class
-                .children()
-                .iter()
-                .filter(|inner| inner.is("match") || inner.is("spawn"))
-            {
-                let is_test = statement.words().get(1).is_some_and(|word| word == "if");
-                let tokens = statement
-                    .tokens
-                    .get(1 + usize::from(is_test || statement.is("spawn"))..)
-                    .unwrap_or_default();
-                let translate = if is_test {
-                    expression::test
-                } else {
-                    expression::value
-                };
-                let text = match translate(tokens, &self.definitions) {
-                    Ok(text) => Some(text),
-                    Err(reason) => {
-                        statement.refuse(format!("{reason}; as a result, the class has no members"))
-                    }
-                };
-
-                if !self.budget.spend(statement, || {
-                    condition.iter().chain(&text).map(String::len).sum()
-                }) {
-                    return;
-                }
-
-                is_complete &= text.is_some();
-                warn_if_uses_known(statement);
-                statement.mark_converted();
-                match text {
-                    Some(value) if statement.is("spawn") => {
-                        statement.mark_changed(
-                            "subclasses are not spawned; every client that has this value is a member \
-                                 of the class",
-                        );
-                        condition = Some(condition.map_or(format!("{value} != ''"), |test| {
-                            format!("({test}) and {value} != ''")
-                        }));
-                    }
-                    text if is_test => {
-                        condition = text.map(|test| {
-                            condition
-                                .iter()
-                                .fold(test, |test, other| format!("({test}) and {other}"))
-                        })
-                    }
-                    text => value = text,
-                }
-            }
-
-            // A class with only some of its criteria would match too many clients, so it gets no members instead.
-            let is_complete = is_complete && (value.is_none() || !subclasses.is_empty());
-            let members = |keys: &[Vec<u8>]| {
-                if is_complete {
-                    Members::new(
-                        condition.as_ref(),
-                        value.as_ref().map(|value| (value, keys)),
-                    )
-                } else {
-                    Members::default()
-                }
+            let Some(mut criteria) = self.criteria(class) else {
+                return;
             };
+            // `match` without `if` selects clients only through its subclasses.
+            criteria.is_complete &= criteria.value.is_none() || !subclasses.is_empty();
 
-            if value.is_some() {
-                for (keys, subclass) in &subclasses {
-                    if !self.budget.spend(subclass, || {
-                        condition
-                            .iter()
-                            .chain(&value)
-                            .map(|text| 4 * text.len())
-                            .sum()
-                    }) {
+            if criteria.value.is_some() {
+                for (key, subclass) in &subclasses {
+                    if !self.budget.spend(subclass, || 4 * criteria.text_len()) {
                         return;
                     }
                     subclass.mark_converted();
@@ -225,15 +188,83 @@ impl<'s> Conversion<'s> {
                         let name = self
                             .class_names
                             .allocate(&format!("{name}-{}", subclass.joined(2)));
-                        self.class(&name, subclass, members(std::slice::from_ref(keys)), global);
+                        self.class(
+                            &name,
+                            subclass,
+                            criteria.members(std::slice::from_ref(key)),
+                            global,
+                        );
                     }
                 }
             }
 
-            let keys: Vec<Vec<u8>> = subclasses.into_iter().map(|(keys, _)| keys).collect();
-            self.class(&name, class, members(&keys), global);
+            let keys: Vec<Vec<u8>> = subclasses.into_iter().map(|(key, _)| key).collect();
+            self.class(&name, class, criteria.members(&keys), global);
             self.class_by_name.insert(dhcpd_name, name);
         }
+    }
+
+    /// Translates a class's `match` and `spawn` statements. `None` if the budget has run out.
+    fn criteria(&mut self, class: &Statement) -> Option<Criteria> {
+        let mut condition = None;
+        let mut value = None;
+        let mut is_complete = true;
+        for statement in class
+            .children()
+            .iter()
+            .filter(|inner| inner.is("match") || inner.is("spawn"))
+        {
+            let is_test = statement.words().get(1).is_some_and(|word| word == "if");
+            let tokens = statement
+                .tokens
+                .get(1 + usize::from(is_test || statement.is("spawn"))..)
+                .unwrap_or_default();
+            let translate = if is_test {
+                expression::test
+            } else {
+                expression::value
+            };
+            let text = match translate(tokens, &self.definitions) {
+                Ok(text) => Some(text),
+                Err(reason) => {
+                    statement.refuse(format!("{reason}; as a result, the class has no members"))
+                }
+            };
+
+            if !self.budget.spend(statement, || {
+                condition.iter().chain(&text).map(String::len).sum()
+            }) {
+                return None;
+            }
+
+            is_complete &= text.is_some();
+            warn_if_uses_known(statement);
+            statement.mark_converted();
+            match text {
+                Some(value) if statement.is("spawn") => {
+                    statement.mark_changed(
+                        "subclasses are not spawned; every client that has this value is a member of the class",
+                    );
+                    condition = Some(condition.map_or(format!("{value} != ''"), |test| {
+                        format!("({test}) and {value} != ''")
+                    }));
+                }
+                text if is_test => {
+                    condition = text.map(|test| {
+                        condition
+                            .iter()
+                            .fold(test, |test, other| format!("({test}) and {other}"))
+                    })
+                }
+                text => value = text,
+            }
+        }
+
+        Some(Criteria {
+            condition,
+            value,
+            is_complete,
+        })
     }
 
     fn class(&mut self, name: &str, block: &'s Statement, members: Members, parent: &Scope<'s>) {

@@ -1,5 +1,6 @@
 //! Converts dhcpd's `host` declarations to host reservations.
 
+use std::collections::BTreeSet;
 use std::net::Ipv6Addr;
 
 use leasehold_model::options::format_bytes;
@@ -12,125 +13,209 @@ use crate::import::draft::Table;
 use crate::import::report::HasVerdict;
 use crate::import::values::{self, colon_hex};
 
+/// The addresses and prefixes that a host declaration reserves.
+struct Fixed {
+    addresses: Vec<String>,
+    prefixes: Vec<String>,
+}
+
+impl Fixed {
+    fn read(block: &Statement) -> Self {
+        Self {
+            addresses: listed_values(block, "fixed-address6"),
+            prefixes: listed_values(block, "fixed-prefix6"),
+        }
+    }
+
+    fn has_any(&self) -> bool {
+        !self.addresses.is_empty() || !self.prefixes.is_empty()
+    }
+
+    fn has_both(&self) -> bool {
+        !self.addresses.is_empty() && !self.prefixes.is_empty()
+    }
+}
+
+/// The preferred and valid lifetimes that apply to a host without its own.
+struct InheritedLifetimes<'c> {
+    /// Those that dhcpd uses.
+    of_subnet: [u32; 2],
+    /// Those of the link and its pools, or of all links if the host has none.
+    of_pools: &'c BTreeSet<[u32; 2]>,
+}
+
+impl InheritedLifetimes<'_> {
+    fn any_pool_differs_from(&self, lifetimes: [u32; 2]) -> bool {
+        self.of_pools.iter().any(|other| *other != lifetimes)
+    }
+}
+
+fn statements<'b>(block: &'b Statement, keyword: &'b str) -> impl Iterator<Item = &'b Statement> {
+    block
+        .children()
+        .iter()
+        .filter(move |statement| statement.is(keyword))
+}
+
+/// The comma-separated values of all statements with this keyword.
+fn listed_values(block: &Statement, keyword: &str) -> Vec<String> {
+    let mut listed = Vec::new();
+    for statement in statements(block, keyword) {
+        statement.mark_converted();
+        listed.extend(statement.joined(1).split(',').map(str::to_owned));
+    }
+    listed
+}
+
+/// How much a host copies from its subnet, and from those of its `groups` that are outside the subnet.
+fn inherited_size(subnet: &Scope<'_>, groups: &Scope<'_>) -> usize {
+    let outside = groups.outside(subnet).iter().map(|outer| outer.size());
+    subnet.size() + outside.sum::<usize>()
+}
+
 impl<'s> Conversion<'s> {
     /// In dhcpd a host applies on all links, wherever it is declared. `link` only determines where its prefixes
     /// belong.
     pub(super) fn host(&mut self, block: &'s Statement, parent: &Scope<'s>, link: Option<&str>) {
-        let statements = |key: &'static str| {
-            block
-                .children()
-                .iter()
-                .filter(move |statement| statement.is(key))
-        };
-        let mut identifiers = statements("host-identifier")
-            .chain(statements("hardware"))
-            .filter_map(|statement| {
-                statement.mark_converted();
-                Some((
-                    statement,
-                    self.identifier(statement)
-                        .map_or_else(|reason| statement.refuse(reason), Some)?,
-                ))
-            });
-        let Some((identifier, (key, value))) = identifiers.next() else {
+        let Some((identifier, (key, value))) = self.first_identifier(block) else {
             return block.mark_skipped("missing `hardware` or a supported `host-identifier`");
         };
-        for (other, _) in identifiers {
-            other.mark_skipped(format!(
-                "the reservation matches on {key} only; add a second reservation for this identifier"
-            ));
-        }
         block.mark_converted();
-
-        let fixed = |key| {
-            let all = statements(key)
-                .inspect(|statement| statement.mark_converted())
-                .map(|statement| statement.joined(1));
-            all.flat_map(|all| all.split(',').map(str::to_owned).collect::<Vec<_>>())
-                .collect::<Vec<_>>()
-        };
-        let addresses = fixed("fixed-address6");
-        let prefixes = fixed("fixed-prefix6");
+        let fixed = Fixed::read(block);
 
         let mut table = self.origins.table("[[host]]", block);
         table.set("name", self.host_names.allocate(&block.joined(1)));
-        if addresses.is_empty() && !prefixes.is_empty() {
-            let only = if self.links.len() == 1 {
-                self.links.keys().next()
-            } else {
-                None
-            };
-            if let Some(link) = link.or(only.map(String::as_str)) {
-                table.set("link", link);
-            }
-        } else if addresses.is_empty() && link.is_some() {
-            block.mark_changed(
-                "on other links, this host does not receive the options of the subnet in which it is \
-                 declared",
-            );
-        }
+        self.write_host_link(block, link, &fixed, &mut table);
 
-        let subnet = self.subnet_of(addresses.first(), prefixes.first(), parent);
-        let inherited_size = || {
-            let subnet = subnet.and_then(|subnet| self.subnets.get(&subnet));
-            subnet.map_or(0, |(subnet, _)| {
-                subnet.size()
-                    + parent
-                        .outside(subnet)
-                        .iter()
-                        .map(|outer| outer.size())
-                        .sum::<usize>()
-            })
-        };
-        if !self.budget.spend(block, inherited_size) {
+        let subnet = self.subnet_of(fixed.addresses.first(), fixed.prefixes.first(), parent);
+        let declared = subnet.and_then(|subnet| self.subnets.get(&subnet));
+        let size = || declared.map_or(0, |(subnet, _)| inherited_size(subnet, parent));
+        if !self.budget.spend(block, size) {
             return;
         }
 
         let hostname = self.updates.hostname(block, &parent.naming);
-        let has_fixed = !addresses.is_empty() || !prefixes.is_empty();
         // A pool lease already carries the subnet's options.
         let class = match subnet {
-            Some(subnet) if has_fixed => self.class_of_subnet(subnet),
+            Some(subnet) if fixed.has_any() => self.class_of_subnet(subnet),
             _ => None,
         };
         table.set("classes", Vec::from_iter(class));
 
+        table.set(key, value.as_str());
+        // dhcpd gives a reservation for a relay's option to any client that matches.
+        let is_relay_option = identifier
+            .words()
+            .get(1)
+            .is_some_and(|word| word == "v6relopt");
+        if is_relay_option && key.ends_with("_id") && fixed.has_any() {
+            table.set("identify_by", key);
+        }
+        table.set("addresses", fixed.addresses.clone());
+        table.set("prefixes", fixed.prefixes.clone());
+        if let Some(name) = hostname {
+            table.set("hostname", name);
+        }
+
+        // The host inherits from the subnet of its address, wherever it is declared.
         let subnet = subnet.and_then(|subnet| self.subnets.get(&subnet));
         let parent = &subnet.map_or_else(
             || parent.clone(),
             |(subnet, _)| subnet.overlay(parent, &self.definitions),
         );
-        let inherited = subnet
-            .map_or(&self.global, |(subnet, _)| subnet)
-            .lifetimes();
-        let link = subnet.map(|(_, link)| link.as_str()).or(link);
-        let mut pool_lifetimes = link
-            .and_then(|link| self.links.get(link))
-            .map_or(&self.link_lifetimes, |link| &link.lifetimes)
-            .iter();
-        let has_all_fixed = !addresses.is_empty() && !prefixes.is_empty();
-
-        table.set(key, value.as_str());
-        // dhcpd gives a reservation for a relay's option to any client that matches.
-        if identifier
-            .words()
-            .get(1)
-            .is_some_and(|word| word == "v6relopt")
-            && key.ends_with("_id")
-            && has_fixed
-        {
-            table.set("identify_by", key);
-        }
-        table.set("addresses", addresses);
-        table.set("prefixes", prefixes);
-        if let Some(name) = hostname {
-            table.set("hostname", name);
-        }
-
+        let inherited = self.inherited_lifetimes(subnet, link);
         let mut scope = parent.without_lifetimes().child(block, &self.definitions);
-        let has_own = scope.valid.or(scope.preferred).is_some() || parent.lifetimes() != inherited;
+        self.write_host_lifetimes(block, parent, &inherited, &fixed, &mut scope, &mut table);
+        scope.write_options(&self.definitions, &mut table);
+        table.comments = block.take_comments();
+
+        scope.valid = scope.valid.or(parent.valid);
+        scope.preferred = scope.preferred.or(parent.preferred);
+        self.add_host_conditions(block, &scope, &mut table);
+
+        if key == "link_layer" && fixed.has_any() {
+            self.add_interface(block, table, value);
+        } else {
+            self.tables.push(table);
+        }
+    }
+
+    /// The first statement that identifies the client, with its key and value. Reports any others as skipped.
+    fn first_identifier(
+        &self,
+        block: &'s Statement,
+    ) -> Option<(&'s Statement, (&'static str, String))> {
+        let mut first = None;
+        for statement in statements(block, "host-identifier").chain(statements(block, "hardware")) {
+            statement.mark_converted();
+            match (self.identifier(statement), &first) {
+                (Err(reason), _) => statement.mark_skipped(reason),
+                (Ok(found), None) => first = Some((statement, found)),
+                (Ok(_), Some((_, (key, _)))) => statement.mark_skipped(format!(
+                    "the reservation matches on {key} only; add a second reservation for this identifier"
+                )),
+            }
+        }
+        first
+    }
+
+    /// Names the link of a host that has only prefixes. An address implies its link.
+    fn write_host_link(
+        &self,
+        block: &Statement,
+        link: Option<&str>,
+        fixed: &Fixed,
+        table: &mut Table,
+    ) {
+        if !fixed.addresses.is_empty() {
+            return;
+        }
+
+        if !fixed.prefixes.is_empty() {
+            let only = self.links.keys().next().filter(|_| self.links.len() == 1);
+            if let Some(link) = link.or(only.map(String::as_str)) {
+                table.set("link", link);
+            }
+        } else if link.is_some() {
+            block.mark_changed(
+                "on other links, this host does not receive the options of the subnet in which it is \
+                 declared",
+            );
+        }
+    }
+
+    /// `subnet` is the host's subnet with its link, and `link` the one in which the host is declared.
+    fn inherited_lifetimes(
+        &self,
+        subnet: Option<&(Scope<'s>, String)>,
+        link: Option<&str>,
+    ) -> InheritedLifetimes<'_> {
+        let link = subnet.map(|(_, link)| link.as_str()).or(link);
+        InheritedLifetimes {
+            of_subnet: subnet
+                .map_or(&self.global, |(subnet, _)| subnet)
+                .lifetimes(),
+            of_pools: link
+                .and_then(|link| self.links.get(link))
+                .map_or(&self.link_lifetimes, |link| &link.lifetimes),
+        }
+    }
+
+    /// Writes the lifetimes of a host whose fixed leases would otherwise get different ones than from dhcpd.
+    fn write_host_lifetimes(
+        &self,
+        block: &'s Statement,
+        parent: &Scope<'s>,
+        inherited: &InheritedLifetimes<'_>,
+        fixed: &Fixed,
+        scope: &mut Scope<'s>,
+        table: &mut Table,
+    ) {
+        let has_own =
+            scope.valid.or(scope.preferred).is_some() || parent.lifetimes() != inherited.of_subnet;
+
         // Without explicit lifetimes, the host would use those of its link's first pool.
-        if has_own || has_fixed && pool_lifetimes.clone().any(|other| *other != inherited) {
+        if has_own || fixed.has_any() && inherited.any_pool_differs_from(inherited.of_subnet) {
             scope.valid = scope
                 .valid
                 .or(parent.valid)
@@ -142,27 +227,15 @@ impl<'s> Conversion<'s> {
             }
         }
 
-        let own = scope.write_own_lifetimes(parent, &mut table);
-        if own.is_some_and(|own| {
-            has_own && !has_all_fixed && pool_lifetimes.any(|lifetimes| *lifetimes != own)
-        }) {
+        let own = scope.write_own_lifetimes(parent, table);
+        if has_own
+            && !fixed.has_both()
+            && own.is_some_and(|own| inherited.any_pool_differs_from(own))
+        {
             block.mark_changed(
                 "the lifetimes apply only to fixed leases; for pool leases, add the host to a class that \
                  sets them",
             );
-        }
-
-        scope.write_options(&self.definitions, &mut table);
-        table.comments = block.take_comments();
-
-        scope.valid = scope.valid.or(parent.valid);
-        scope.preferred = scope.preferred.or(parent.preferred);
-        self.add_host_conditions(block, &scope, &mut table);
-
-        if key == "link_layer" && has_fixed {
-            self.add_interface(block, table, value);
-        } else {
-            self.tables.push(table);
         }
     }
 

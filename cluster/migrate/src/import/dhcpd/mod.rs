@@ -54,24 +54,7 @@ pub(super) fn import(settings: &Settings) -> Result<Imported, String> {
         .updates
         .table("[names]", &global.naming, &conversion.definitions);
 
-    conversion.layout = Layout::new(&root, &mut conversion.budget);
-    conversion.classes(&root, &global);
-    conversion.condition_classes = conversion.conditions(&root, None, &global);
-    conversion.declarations(&root, &global, None, None);
-
-    // Hosts come last, because they inherit from subnets that may be declared after them.
-    conversion.link_lifetimes = conversion
-        .links
-        .values()
-        .flat_map(|link| &link.lifetimes)
-        .copied()
-        .collect();
-    for (host, scope, link) in std::mem::take(&mut conversion.declared_hosts) {
-        conversion.host(host, &scope, link.as_deref());
-    }
-    if let Some(error) = conversion.budget.error {
-        return Err(error);
-    }
+    convert_declarations(&mut conversion, &root, &global)?;
 
     let Conversion {
         classes,
@@ -118,34 +101,8 @@ pub(super) fn import(settings: &Settings) -> Result<Imported, String> {
             .map(|(test, name)| classes::test_class(&name, test)),
     );
 
-    let configured_duid = root
-        .children()
-        .iter()
-        .rfind(|statement| statement.is("server-duid"))
-        .and_then(server_duid);
-    let duid = settings
-        .server_duid
-        .as_ref()
-        .map(|duid| duid.as_bytes().to_vec())
-        .or(global.server_id)
-        .or(configured_duid);
-    if duid.is_none() {
-        report.notes.push(finish::missing_duid_note(
-            "dhcpd",
-            "/var/lib/dhcp/dhcpd6.leases",
-        ));
-    }
-
-    report.notes.push(
-        "in each frontend's node file, set `link = \"*\"` for the interfaces, to select links by address as dhcpd does".to_owned(),
-    );
-    if tables.iter().any(Table::is_host) {
-        report.notes.push(
-            "dhcpd does not record fixed leases; after the migration, wait until a host has renewed before \
-             reassigning its reserved address"
-                .to_owned(),
-        );
-    }
+    let duid = choose_duid(settings, &root, &global);
+    report.notes.extend(notes(duid.is_some(), &tables));
 
     head.append(&mut tables);
     head.push(finish::relationship(
@@ -175,6 +132,70 @@ pub(super) fn import(settings: &Settings) -> Result<Imported, String> {
         keys,
         report,
     })
+}
+
+/// Converts the classes, links, pools and hosts. Fails if the result would be too large.
+fn convert_declarations<'s>(
+    conversion: &mut Conversion<'s>,
+    root: &'s Statement,
+    global: &Scope<'s>,
+) -> Result<(), String> {
+    conversion.layout = Layout::new(root, &mut conversion.budget);
+    conversion.classes(root, global);
+    conversion.condition_classes = conversion.conditions(root, None, global);
+    conversion.declarations(root, global, None, None);
+
+    // Hosts come last, because they inherit from subnets that may be declared after them.
+    conversion.link_lifetimes = conversion
+        .links
+        .values()
+        .flat_map(|link| &link.lifetimes)
+        .copied()
+        .collect();
+    for (host, scope, link) in std::mem::take(&mut conversion.declared_hosts) {
+        conversion.host(host, &scope, link.as_deref());
+    }
+
+    conversion.budget.error.take().map_or(Ok(()), Err)
+}
+
+/// The server DUID: from the command line, else from the Server ID option, else from `server-duid`.
+fn choose_duid(settings: &Settings, root: &Statement, global: &Scope<'_>) -> Option<Vec<u8>> {
+    // Read the statement even if it is overridden, so that it gets a verdict.
+    let configured = root
+        .children()
+        .iter()
+        .rfind(|statement| statement.is("server-duid"))
+        .and_then(server_duid);
+    settings
+        .server_duid
+        .as_ref()
+        .map(|duid| duid.as_bytes().to_vec())
+        .or_else(|| global.server_id.clone())
+        .or(configured)
+}
+
+/// What the operator must do besides applying the converted file.
+fn notes(has_duid: bool, tables: &[Table]) -> Vec<String> {
+    let mut notes = Vec::new();
+    if !has_duid {
+        notes.push(finish::missing_duid_note(
+            "dhcpd",
+            "/var/lib/dhcp/dhcpd6.leases",
+        ));
+    }
+
+    notes.push(
+        "in each frontend's node file, set `link = \"*\"` for the interfaces, to select links by address as dhcpd does".to_owned(),
+    );
+    if tables.iter().any(Table::is_host) {
+        notes.push(
+            "dhcpd does not record fixed leases; after the migration, wait until a host has renewed before \
+             reassigning its reserved address"
+                .to_owned(),
+        );
+    }
+    notes
 }
 
 /// Leasequery is a setting of the node files, so it is converted to a comment with the lines for them.

@@ -223,44 +223,9 @@ impl<'k> Conversion<'k> {
                 .collect(),
             &mut table,
         );
-
-        write_rapid_commit(&name, subnets, &mut table);
-
-        if let Some(setting) = self.identifiers.identify_by {
-            table.set("identify_by", setting);
-        }
-        if radius::has_lookup(self.server) {
-            table.set("lookup", radius::NAME);
-        }
-        if registration::is_enabled(&self.definitions, self.server, subnets) {
-            table.set("register_addresses", true);
-        }
-
-        let classes = self.classes.guard(common);
-        if !classes.is_empty() {
-            for scope in common {
-                mark_guard(
-                    scope,
-                    "other clients get no response, whereas Kea tries other subnets or sends global options",
-                );
-            }
-        }
-        table.set("classes", classes);
-
-        let mut options = self
-            .definitions
-            .options(&[common, &[self.server]].concat(), common.len());
-        let defaults = self.options_in_all(subnets, pool_scope_count);
-        options.retain(|option| defaults.iter().all(|default| default.key != option.key));
-        options.extend(defaults);
-
-        let test = format!("link('{name}')");
-        let tagged = self
-            .definitions
-            .tagged_options(&[common, &[self.server]].concat(), common.len());
-        self.classes.record_tagged(Level::Link, Some(&test), tagged);
-        self.classes.record_scope(&test, common, &options);
-        self.definitions.write(options, common, &mut table);
+        self.write_features(&name, subnets, &mut table);
+        self.write_guard(common, &mut table);
+        self.write_link_options(&name, subnets, common, pool_scope_count, &mut table);
 
         let table_index = self.tables.len();
         self.tables.push(table);
@@ -307,6 +272,58 @@ impl<'k> Conversion<'k> {
             .flat_map(|subnet| subnet.local_scopes().last())
             .flat_map(|scope| scope.take_comments());
         self.tables[table_index].comments.extend(rest);
+    }
+
+    /// Writes the settings that Kea has for a subnet or for the whole server, but Leasehold for a link.
+    fn write_features(&self, link: &str, subnets: &[Subnet<'k>], table: &mut Table) {
+        write_rapid_commit(link, subnets, table);
+
+        if let Some(setting) = self.identifiers.identify_by {
+            table.set("identify_by", setting);
+        }
+        if radius::has_lookup(self.server) {
+            table.set("lookup", radius::NAME);
+        }
+        if registration::is_enabled(&self.definitions, self.server, subnets) {
+            table.set("register_addresses", true);
+        }
+    }
+
+    /// Restricts a link to the classes that its `common` scopes require.
+    fn write_guard(&mut self, common: &[&'k Node], table: &mut Table) {
+        let classes = self.classes.guard(common);
+        if !classes.is_empty() {
+            for scope in common {
+                mark_guard(
+                    scope,
+                    "other clients get no response, whereas Kea tries other subnets or sends global options",
+                );
+            }
+        }
+        table.set("classes", classes);
+    }
+
+    /// Writes the options of the `common` scopes, and those that every subnet sets in the scopes of its pools.
+    fn write_link_options(
+        &mut self,
+        link: &str,
+        subnets: &[Subnet<'k>],
+        common: &[&'k Node],
+        pool_scope_count: usize,
+        table: &mut Table,
+    ) {
+        let scopes = [common, &[self.server]].concat();
+        let mut options = self.definitions.options(&scopes, common.len());
+        let defaults = self.options_in_all(subnets, pool_scope_count);
+        options.retain(|option| defaults.iter().all(|default| default.key != option.key));
+        options.extend(defaults);
+
+        // Classes that override these options must be able to test for the link.
+        let test = format!("link('{link}')");
+        let tagged = self.definitions.tagged_options(&scopes, common.len());
+        self.classes.record_tagged(Level::Link, Some(&test), tagged);
+        self.classes.record_scope(&test, common, &options);
+        self.definitions.write(options, common, table);
     }
 }
 

@@ -135,22 +135,6 @@ fn push(host: &mut Value, key: &str, item: Value) {
 fn read(database: &Database<'_>) -> Result<BTreeMap<usize, (u32, Value)>, String> {
     let sql = database.dialect;
     let flag = |column| format!("CASE WHEN {column} THEN 1 ELSE 0 END");
-    // Later releases of Kea have more columns.
-    let schema = if sql == Dialect::MySql {
-        "DATABASE()"
-    } else {
-        "current_schema()"
-    };
-    let optional_column = |table: &str, column: &str, selected: String| -> Result<String, String> {
-        let found = database.query(&format!(
-            "SELECT 1 FROM information_schema.columns WHERE table_name = '{table}' AND column_name = '{column}' AND table_schema = {schema}"
-        ))?;
-        Ok(if found.is_empty() {
-            "''".to_owned()
-        } else {
-            selected
-        })
-    };
 
     let host_rows = database.query(&format!(
         "SELECT host_id, dhcp6_subnet_id, dhcp_identifier_type, {}, {}, {} FROM hosts WHERE dhcp6_subnet_id IS NOT NULL",
@@ -162,6 +146,7 @@ fn read(database: &Database<'_>) -> Result<BTreeMap<usize, (u32, Value)>, String
         "SELECT host_id, {}, prefix_len, type, {} FROM ipv6_reservations ORDER BY reservation_id",
         sql.address("ipv6_reservations"),
         optional_column(
+            database,
             "ipv6_reservations",
             "excluded_prefix_len",
             flag("excluded_prefix_len > 0")
@@ -173,75 +158,98 @@ fn read(database: &Database<'_>) -> Result<BTreeMap<usize, (u32, Value)>, String
         sql.hex_of_text("formatted_value"),
         sql.hex_of_text("space"),
         flag("persistent"),
-        optional_column("dhcp6_options", "cancelled", flag("cancelled"))?,
+        optional_column(database, "dhcp6_options", "cancelled", flag("cancelled"))?,
         optional_column(
+database,
             "dhcp6_options",
             "client_classes",
             sql.hex_of_text("client_classes")
         )?,
     ))?;
 
-    let mut hosts = BTreeMap::new();
-    for row in host_rows.lines() {
-        let [id, subnet, kind, identifier, name, classes] = row.split('\t').collect::<Vec<_>>()[..]
-        else {
-            continue;
-        };
-
-        let kind = kind
-            .parse()
-            .ok()
-            .and_then(|kind: usize| IDENTIFIERS.get(kind))
-            .unwrap_or(&"identifier");
-        let mut host = json!({ *kind: identifier, "hostname": decode_text(name) });
-        for class in decode_text(classes)
-            .split(',')
-            .map(str::trim)
-            .filter(|class| !class.is_empty())
-        {
-            push(&mut host, "client-classes", class.into());
-        }
-
-        // The PostgreSQL column is signed in older schemas.
-        let subnet = subnet
-            .parse()
-            .or_else(|_| subnet.parse().map(i32::cast_unsigned));
-        hosts.extend(
-            id.parse()
-                .ok()
-                .zip(subnet.ok().map(|subnet| (subnet, host))),
-        );
-    }
-
-    // Rows of the two tables differ in their number of cells.
+    let mut hosts: BTreeMap<_, _> = host_rows.lines().filter_map(parse_host).collect();
     for row in reserved.lines().chain(options.lines()) {
         let cells: Vec<&str> = row.split('\t').collect();
-        let Some((_, host)) = cells[0].parse().ok().and_then(|id| hosts.get_mut(&id)) else {
-            continue;
-        };
-        match cells[1..] {
-            [address, length, "2", excludes] => {
-                push(host, "prefixes", format!("{address}/{length}").into());
-                if excludes == "1" {
-                    push(host, "excluded-prefixes", address.into());
-                }
-            }
-            [address, _, _, _] => push(host, "ip-addresses", address.into()),
-            [code, bytes, formatted, space, always, never, classes] => {
-                let data = if formatted.is_empty() {
-                    bytes.to_owned()
-                } else {
-                    decode_text(formatted)
-                };
-                let option = json!({
-                    "code": code.parse::<u32>().unwrap_or(0), "space": decode_text(space), "csv-format": !formatted.is_empty(),
-                    "data": data, "always-send": always == "1", "never-send": never == "1",
-                    "client-classes": serde_json::from_str::<Value>(&decode_text(classes)).unwrap_or(json!([])),
-                });
-                push(host, "option-data", option);
-            }
-            _ => {}
+        if let Some((_, host)) = cells[0].parse().ok().and_then(|id| hosts.get_mut(&id)) {
+            add_detail(host, &cells[1..]);
         }
     }
     Ok(hosts)
+}
+
+/// Returns `selected` if the table has the column, or else an empty string. Later releases of Kea have more columns.
+fn optional_column(
+    database: &Database<'_>,
+    table: &str,
+    column: &str,
+    selected: String,
+) -> Result<String, String> {
+    let schema = if database.dialect == Dialect::MySql {
+        "DATABASE()"
+    } else {
+        "current_schema()"
+    };
+    let found = database.query(&format!(
+        "SELECT 1 FROM information_schema.columns WHERE table_name = '{table}' AND column_name = '{column}' AND table_schema = {schema}"
+    ))?;
+    Ok(if found.is_empty() {
+        "''".to_owned()
+    } else {
+        selected
+    })
+}
+
+/// Turns a row of `hosts` into the host's ID, its subnet ID and its reservation.
+fn parse_host(row: &str) -> Option<(usize, (u32, Value))> {
+    let [id, subnet, kind, identifier, name, classes] = row.split('\t').collect::<Vec<_>>()[..]
+    else {
+        return None;
+    };
+
+    let kind = kind
+        .parse()
+        .ok()
+        .and_then(|kind: usize| IDENTIFIERS.get(kind))
+        .unwrap_or(&"identifier");
+    let mut host = json!({ *kind: identifier, "hostname": decode_text(name) });
+    for class in decode_text(classes)
+        .split(',')
+        .map(str::trim)
+        .filter(|class| !class.is_empty())
+    {
+        push(&mut host, "client-classes", class.into());
+    }
+
+    // The PostgreSQL column is signed in older schemas.
+    let subnet = subnet
+        .parse()
+        .or_else(|_| subnet.parse().map(i32::cast_unsigned));
+    Some((id.parse().ok()?, (subnet.ok()?, host)))
+}
+
+/// Adds a row of `ipv6_reservations` or `dhcp6_options`, without its host ID. They differ in their number of cells.
+fn add_detail(host: &mut Value, cells: &[&str]) {
+    match *cells {
+        [address, length, "2", excludes] => {
+            push(host, "prefixes", format!("{address}/{length}").into());
+            if excludes == "1" {
+                push(host, "excluded-prefixes", address.into());
+            }
+        }
+        [address, _, _, _] => push(host, "ip-addresses", address.into()),
+        [code, bytes, formatted, space, always, never, classes] => {
+            let data = if formatted.is_empty() {
+                bytes.to_owned()
+            } else {
+                decode_text(formatted)
+            };
+            let option = json!({
+                "code": code.parse::<u32>().unwrap_or(0), "space": decode_text(space), "csv-format": !formatted.is_empty(),
+                "data": data, "always-send": always == "1", "never-send": never == "1",
+                "client-classes": serde_json::from_str::<Value>(&decode_text(classes)).unwrap_or(json!([])),
+            });
+            push(host, "option-data", option);
+        }
+        _ => {}
+    }
 }
