@@ -1,5 +1,9 @@
 //! Store tests over gRPC: three nodes in one process on loopback, a mock frontend and an admin client.
 
+#![expect(
+    clippy::too_many_lines,
+    reason = "a scenario reads best from top to bottom"
+)]
 #![expect(clippy::unwrap_used, reason = "a panic fails the test")]
 
 mod admin;

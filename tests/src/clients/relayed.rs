@@ -16,6 +16,10 @@ use crate::netns::{Ability, ClientMode};
 /// # Errors
 ///
 /// If a client is not answered, or a Reply takes a different path.
+#[expect(
+    clippy::too_many_lines,
+    reason = "a scenario reads best from top to bottom"
+)]
 pub fn through_relays(site: &mut ClientSite<'_>) -> Result<()> {
     let lab = site.lab;
     let mut relays = Vec::new();

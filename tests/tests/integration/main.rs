@@ -3,6 +3,10 @@
 //! `make test` runs those that are not ignored. Each of the others names its suite; see
 //! CONTRIBUTING.md.
 
+#![expect(
+    clippy::too_many_lines,
+    reason = "a scenario reads best from top to bottom"
+)]
 #![expect(clippy::unwrap_used, reason = "a panic fails the test")]
 
 mod api;

@@ -4,7 +4,7 @@ use super::format::{FORMAT_VERSION, FormatError, check_format};
 use leasehold_model::session::{
     HostProof, JournalSummary, PreviousSession, SessionBatch, WorkingSet,
 };
-use leasehold_proto::convert::{self, ConvertError};
+use leasehold_proto::convert::{self, ConvertError, required};
 use leasehold_proto::reconfigure::{ReconfigureMessage, ReconfigureScope, ReconfigureSecret};
 use leasehold_proto::time::ClusterTime;
 use leasehold_proto::types::{BindingKey, ClusterId, Epoch, FrontendId, LogIndex, Prefix};
@@ -288,22 +288,7 @@ impl Command {
     fn from_wire(raw: v1::Command) -> Result<Self, CommandError> {
         use v1::command::Body;
         Ok(match raw.body.ok_or(ConvertError::Missing("command"))? {
-            Body::Found(f) => Self::Bootstrap(Bootstrap {
-                id: ClusterId(f.cluster_id),
-                cluster: f.cluster,
-                incarnation: u16::try_from(f.incarnation)
-                    .map_err(|_| ConvertError::Unknown("incarnation", i64::from(f.incarnation)))?,
-                server_duid_seed: convert::address(&f.server_duid_seed, "server_duid_seed")?
-                    .to_be_bytes(),
-                restored: f.restored.map(|r| RestoreOptions {
-                    without_waiting: r.without_waiting,
-                    same_network: r.same_network,
-                    ahead_seed: NonZeroU64::new(r.ahead_seed),
-                    predecessors: r.predecessors.into_iter().map(ClusterId).collect(),
-                    age: r.age_ms.map(Duration::from_millis),
-                    trust_renewals: r.trust_renewals,
-                }),
-            }),
+            Body::Found(found) => Self::Bootstrap(Bootstrap::from_wire(found)?),
             Body::Open(o) => Self::OpenSession {
                 frontend: FrontendId::new(&o.frontend).map_err(ConvertError::from)?,
                 host: o.host.as_ref().map(HostProof::try_from).transpose()?,
@@ -315,25 +300,8 @@ impl Command {
                     .map(Box::new),
             },
             Body::JournalBatch(j) => Self::JournalBatch {
-                offer: Box::new(JournalOffer {
-                    frontend: FrontendId::new(&j.frontend).map_err(ConvertError::from)?,
-                    host: j
-                        .host
-                        .as_ref()
-                        .ok_or(ConvertError::Missing("host"))?
-                        .try_into()?,
-                    journal: j
-                        .journal
-                        .as_ref()
-                        .ok_or(ConvertError::Missing("journal"))?
-                        .try_into()?,
-                }),
-                batch: Arc::new(
-                    j.batch
-                        .as_ref()
-                        .ok_or(ConvertError::Missing("batch"))?
-                        .try_into()?,
-                ),
+                offer: Box::new(JournalOffer::from_wire(&j)?),
+                batch: Arc::new(required(j.batch.as_ref(), "batch")?.try_into()?),
             },
             Body::Restore(r) => {
                 let rows = r.rows.into_iter().map(|row| (row.key, row.value)).collect();
@@ -344,28 +312,12 @@ impl Command {
             }
             Body::ReportSession(r) => Self::ReportSession {
                 frontend: FrontendId::new(&r.frontend).map_err(ConvertError::from)?,
-                session: Box::new(
-                    r.session
-                        .as_ref()
-                        .ok_or(ConvertError::Missing("session"))?
-                        .try_into()?,
-                ),
+                session: Box::new(required(r.session.as_ref(), "session")?.try_into()?),
                 sent: LogIndex(r.sent_index),
             },
             Body::SkipRecovery(v1::SkipRecovery {}) => Self::SkipRecovery,
             Body::OpenPools(pools) => Self::OpenPools(pools),
-            Body::Vouch(v1::Vouch {
-                same_network,
-                trust_renewals,
-                after,
-            }) => {
-                let after = after.as_ref().map(convert::prefix).transpose()?;
-                Self::Vouch(Vouch {
-                    same_network,
-                    trust_renewals,
-                    after,
-                })
-            }
+            Body::Vouch(vouch) => Self::Vouch(Vouch::from_wire(&vouch)?),
             Body::DeclareDown(d) => {
                 let frontend = FrontendId::new(&d.frontend).map_err(ConvertError::from)?;
                 if d.withdraw {
@@ -407,11 +359,7 @@ impl Command {
             Body::Respread(v1::Respread {}) => Self::Rebalance,
             Body::KeepSecret(secret) => Self::InitSecret((&secret).try_into()?),
             Body::Reconfigure(r) => Self::Reconfigure {
-                target: r
-                    .whom
-                    .as_ref()
-                    .ok_or(ConvertError::Missing("whom"))?
-                    .try_into()?,
+                target: required(r.whom.as_ref(), "whom")?.try_into()?,
                 message: r.message.try_into()?,
             },
             Body::Session(b) => Self::Session(Arc::new(SessionBatch::try_from(&b)?)),
@@ -427,22 +375,7 @@ impl Command {
     fn to_wire(&self) -> v1::Command {
         use v1::command::Body;
         let body = match self {
-            Self::Bootstrap(f) => Body::Found(v1::Found {
-                cluster_id: f.id.0,
-                cluster: f.cluster.clone(),
-                incarnation: u32::from(f.incarnation),
-                server_duid_seed: f.server_duid_seed.to_vec(),
-                restored: f.restored.as_ref().map(|r| v1::Restored {
-                    without_waiting: r.without_waiting,
-                    same_network: r.same_network,
-                    ahead_seed: r.ahead_seed.map_or(0, NonZeroU64::get),
-                    predecessors: r.predecessors.iter().map(|id| id.0).collect(),
-                    age_ms: r
-                        .age
-                        .map(|age| u64::try_from(age.as_millis()).unwrap_or(u64::MAX)),
-                    trust_renewals: r.trust_renewals,
-                }),
-            }),
+            Self::Bootstrap(bootstrap) => Body::Found(bootstrap.to_wire()),
             Self::OpenSession {
                 frontend,
                 host,
@@ -460,14 +393,7 @@ impl Command {
             })),
             Self::RestoreRows { first, rows } => Body::Restore(v1::RestoreRows {
                 first: *first,
-                rows: rows
-                    .0
-                    .iter()
-                    .map(|(key, value)| v1::OldRow {
-                        key: key.clone(),
-                        value: value.clone(),
-                    })
-                    .collect(),
+                rows: rows.to_wire(),
             }),
             Self::ReportSession {
                 frontend,
@@ -480,15 +406,7 @@ impl Command {
             }),
             Self::SkipRecovery => Body::SkipRecovery(v1::SkipRecovery {}),
             Self::OpenPools(pools) => Body::OpenPools(pools.clone()),
-            &Self::Vouch(Vouch {
-                same_network,
-                trust_renewals,
-                after,
-            }) => Body::Vouch(v1::Vouch {
-                same_network,
-                trust_renewals,
-                after: after.map(Into::into),
-            }),
+            Self::Vouch(vouch) => Body::Vouch(vouch.to_wire()),
             Self::DeclareDown { frontend, newest } => Body::DeclareDown(v1::DeclareDown {
                 frontend: frontend.as_str().to_owned(),
                 withdraw: false,
@@ -556,6 +474,83 @@ impl Command {
             }),
         };
         v1::Command { body: Some(body) }
+    }
+}
+
+impl Bootstrap {
+    fn from_wire(raw: v1::Found) -> Result<Self, ConvertError> {
+        let incarnation = u16::try_from(raw.incarnation)
+            .map_err(|_| ConvertError::Unknown("incarnation", i64::from(raw.incarnation)))?;
+        let seed = convert::address(&raw.server_duid_seed, "server_duid_seed")?;
+
+        Ok(Self {
+            id: ClusterId(raw.cluster_id),
+            cluster: raw.cluster,
+            incarnation,
+            server_duid_seed: seed.to_be_bytes(),
+            restored: raw.restored.map(|r| RestoreOptions {
+                without_waiting: r.without_waiting,
+                same_network: r.same_network,
+                ahead_seed: NonZeroU64::new(r.ahead_seed),
+                predecessors: r.predecessors.into_iter().map(ClusterId).collect(),
+                age: r.age_ms.map(Duration::from_millis),
+                trust_renewals: r.trust_renewals,
+            }),
+        })
+    }
+
+    fn to_wire(&self) -> v1::Found {
+        v1::Found {
+            cluster_id: self.id.0,
+            cluster: self.cluster.clone(),
+            incarnation: u32::from(self.incarnation),
+            server_duid_seed: self.server_duid_seed.to_vec(),
+            restored: self.restored.as_ref().map(|r| v1::Restored {
+                without_waiting: r.without_waiting,
+                same_network: r.same_network,
+                ahead_seed: r.ahead_seed.map_or(0, NonZeroU64::get),
+                predecessors: r.predecessors.iter().map(|id| id.0).collect(),
+                age_ms: r
+                    .age
+                    .map(|age| u64::try_from(age.as_millis()).unwrap_or(u64::MAX)),
+                trust_renewals: r.trust_renewals,
+            }),
+        }
+    }
+}
+
+impl JournalOffer {
+    fn from_wire(raw: &v1::JournalBatch) -> Result<Self, ConvertError> {
+        Ok(Self {
+            frontend: FrontendId::new(&raw.frontend)?,
+            host: required(raw.host.as_ref(), "host")?.try_into()?,
+            journal: required(raw.journal.as_ref(), "journal")?.try_into()?,
+        })
+    }
+}
+
+impl OldRows {
+    fn to_wire(&self) -> Vec<v1::OldRow> {
+        let rows = self.0.iter().cloned();
+        rows.map(|(key, value)| v1::OldRow { key, value }).collect()
+    }
+}
+
+impl Vouch {
+    fn from_wire(raw: &v1::Vouch) -> Result<Self, ConvertError> {
+        Ok(Self {
+            same_network: raw.same_network,
+            trust_renewals: raw.trust_renewals,
+            after: raw.after.as_ref().map(convert::prefix).transpose()?,
+        })
+    }
+
+    fn to_wire(self) -> v1::Vouch {
+        v1::Vouch {
+            same_network: self.same_network,
+            trust_renewals: self.trust_renewals,
+            after: self.after.map(Into::into),
+        }
     }
 }
 

@@ -9,6 +9,7 @@ mod selection;
 use std::sync::Arc;
 use std::time::Duration;
 
+use leasehold_model::network::Network;
 use leasehold_proto::lease::{Lease, LeaseState};
 use leasehold_proto::time::ClusterTime;
 use leasehold_proto::v1::watch_leases_request::From;
@@ -168,6 +169,39 @@ impl LeasesService {
         Ok(())
     }
 
+    /// A revision beyond the end of the log belongs to an earlier cluster.
+    async fn require_known_index(&self, index: u64) -> Result<(), Status> {
+        let is_ahead = || self.node.replica().lock().recent.latest().index < index;
+        if is_ahead()
+            && matches!(
+                timeout(CHUNK_INTERVAL, self.node.linearizable()).await,
+                Ok(Ok(_))
+            )
+            && is_ahead()
+        {
+            return Err(Status::out_of_range(
+                "there is no such revision: the cluster may have been restored",
+            ));
+        }
+        Ok(())
+    }
+
+    fn changed_leases(
+        &self,
+        changes: &[Change],
+        network: Option<&Network>,
+        now: ClusterTime,
+        with_info: bool,
+    ) -> Vec<v1::HeldLease> {
+        changes
+            .iter()
+            .map(|Change { lease, has_ended }| v1::HeldLease {
+                info: with_info.then(|| self.info(lease, *has_ended, now)),
+                ..to_wire(lease, *has_ended, network, now)
+            })
+            .collect()
+    }
+
     async fn run_watch(
         &self,
         mut selection: Selection,
@@ -179,8 +213,6 @@ impl LeasesService {
             whole_clients,
             with_info,
         } = options;
-        let not_retained =
-            || Status::out_of_range("changes since that revision are no longer retained");
         let (mut updates, incarnation, mut index, since_ms) = {
             let replica = self.node.replica().lock();
             let recent = &replica.recent;
@@ -198,19 +230,7 @@ impl LeasesService {
             (recent.updates(), latest.incarnation, index, since_ms)
         };
 
-        // A revision beyond the end of the log belongs to an earlier cluster.
-        let is_ahead = || self.node.replica().lock().recent.latest().index < index;
-        if is_ahead()
-            && matches!(
-                timeout(CHUNK_INTERVAL, self.node.linearizable()).await,
-                Ok(Ok(_))
-            )
-            && is_ahead()
-        {
-            return Err(Status::out_of_range(
-                "there is no such revision: the cluster may have been restored",
-            ));
-        }
+        self.require_known_index(index).await?;
 
         // Unlike a query, a watch accepts a link-address without leases, because its first client may be yet to come.
         if selection.relayed_under.is_some() {
@@ -253,13 +273,7 @@ impl LeasesService {
                         .await?;
                 }
 
-                let leases: Vec<_> = changes
-                    .iter()
-                    .map(|Change { lease, has_ended }| v1::HeldLease {
-                        info: with_info.then(|| self.info(lease, *has_ended, now)),
-                        ..to_wire(lease, *has_ended, network.as_deref(), now)
-                    })
-                    .collect();
+                let leases = self.changed_leases(&changes, network.as_deref(), now, with_info);
                 if !leases.is_empty() {
                     next.push(chunk(entry.at, leases, entry.at == latest));
                 }
@@ -386,4 +400,8 @@ impl Leases for LeasesService {
         });
         Ok(Response::new(ReceiverStream::new(receiver)))
     }
+}
+
+fn not_retained() -> Status {
+    Status::out_of_range("changes since that revision are no longer retained")
 }

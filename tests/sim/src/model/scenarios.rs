@@ -192,6 +192,7 @@ pub const LARGE: [Config; 7] = [
 /// [`Sabotage::FullyExpiredNotFenced`] is one. If an update from a fully expired session is not fenced, it is still
 /// stopped by R1 (the session does not own the range), by another client's record or by a newer version.
 #[must_use]
+#[expect(clippy::too_many_lines, reason = "a table of cases")]
 pub fn sabotages() -> Vec<(Config, Option<&'static str>)> {
     let base = Config {
         promises: 2,

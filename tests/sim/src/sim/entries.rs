@@ -122,6 +122,10 @@ impl World {
         }
         self.check_quarantines();
         self.check_for_data_loss();
+        self.check_events(batch, applied, index);
+    }
+
+    fn check_events(&mut self, batch: &CommandBatch, applied: &Applied, index: LogIndex) {
         for event in &applied.events {
             match &event.event {
                 StoreEvent::Registration(registration) => {

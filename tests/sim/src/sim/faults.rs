@@ -225,6 +225,7 @@ impl World {
             .find(|s| self.fronts[*s].up)
     }
 
+    #[expect(clippy::too_many_lines, reason = "one arm for each kind of fault")]
     pub(super) fn inject_fault(&mut self, fault: Fault) {
         if self.healed_at.is_some() {
             return;

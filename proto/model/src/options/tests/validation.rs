@@ -20,6 +20,7 @@ fn refused(name: &str, value: &Value) -> String {
 }
 
 #[test]
+#[expect(clippy::too_many_lines, reason = "a table of cases")]
 fn errors_include_path_and_hint() {
     let cases = [
         (

@@ -10,6 +10,7 @@ const TWO: &str = "20010db8 00000000 00000000 00000002";
 const NAME: &str = "07 6578616d706c65 03 6f7267 00";
 const NAME_A: &str = "01 61 07 6578616d706c65 03 6f7267 00";
 
+#[expect(clippy::too_many_lines, reason = "a table of cases")]
 fn vectors() -> Vec<(&'static str, Value, Vec<String>)> {
     let addresses = || texts(["2001:db8::1", "2001:db8::2"]);
     let names = || texts(["example.org", "a.example.org"]);

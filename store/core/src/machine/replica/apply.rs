@@ -20,8 +20,8 @@ use leasehold_model::network::Network;
 use leasehold_model::session::{BatchOutcome, SessionBatch, StoreEvent};
 use leasehold_proto::lease::{Lease, LeaseState};
 use leasehold_proto::sabotage::{Mechanism, is_off};
-use leasehold_proto::types::{Epoch, FrontendId, LogIndex, UpdateSeq};
-use leasehold_proto::v1;
+use leasehold_proto::types::{Epoch, FrontendId, LogIndex, Prefix, UpdateSeq};
+use leasehold_proto::{convert, v1};
 use std::sync::Arc;
 
 impl Machine {
@@ -229,12 +229,7 @@ impl Machine {
                 working_set.as_deref(),
                 out,
             ),
-            Command::Session(batch) => match self.sessions.get(&batch.epoch) {
-                Some(session) if session.journal_accepted => Outcome::BatchRepeated {
-                    applied: session.applied_sequence,
-                },
-                _ => self.apply_batch(batch, out),
-            },
+            Command::Session(batch) => self.apply_session_batch(batch, out),
             Command::JournalBatch { offer, batch } => self.apply_journal_batch(offer, batch, out),
             Command::ApplyNetwork {
                 expected_version,
@@ -255,25 +250,12 @@ impl Machine {
             Command::RemoveFrontend { frontend, newest } => {
                 self.remove_frontend(frontend, *newest, out)
             }
-            Command::FreeLease(prefix) => {
-                let was_fixed =
-                    fixed_leases::force_free_fixed(&mut self.host_writer(), *prefix, out);
-                Outcome::LeaseFreed(self.lease_writer().force_free(*prefix, out) || was_fixed)
-            }
+            Command::FreeLease(prefix) => self.force_free(*prefix, out),
             Command::PutHosts { hosts, replace } => {
                 edit::put_hosts(&mut self.host_writer(), hosts, *replace, out)
             }
             Command::RemoveHosts(names) => edit::remove_hosts(&mut self.host_writer(), names, out),
-            Command::ChangeAnswers(change) => {
-                for prefix in change
-                    .stop_sessions
-                    .iter()
-                    .flat_map(leasehold_proto::convert::prefix)
-                {
-                    self.stop_sessions(prefix);
-                }
-                edit::change_answers(&mut self.host_writer(), change, out)
-            }
+            Command::ChangeAnswers(change) => self.change_answers(change, out),
             Command::ReplaceHosts(change) => {
                 replace::replace_hosts(&mut self.host_writer(), change, out)
             }
@@ -305,6 +287,29 @@ impl Machine {
                 *message,
                 out,
             ),
+        }
+    }
+
+    fn force_free(&mut self, prefix: Prefix, out: &mut Applied) -> Outcome {
+        let was_fixed = fixed_leases::force_free_fixed(&mut self.host_writer(), prefix, out);
+        let was_in_pool = self.lease_writer().force_free(prefix, out);
+        Outcome::LeaseFreed(was_in_pool || was_fixed)
+    }
+
+    fn change_answers(&mut self, change: &v1::ChangeAnswers, out: &mut Applied) -> Outcome {
+        for prefix in change.stop_sessions.iter().flat_map(convert::prefix) {
+            self.stop_sessions(prefix);
+        }
+        edit::change_answers(&mut self.host_writer(), change, out)
+    }
+
+    /// R12: once a session's journal is being applied, its own delayed batches are not.
+    fn apply_session_batch(&mut self, batch: &SessionBatch, out: &mut Applied) -> Outcome {
+        match self.sessions.get(&batch.epoch) {
+            Some(session) if session.journal_accepted => Outcome::BatchRepeated {
+                applied: session.applied_sequence,
+            },
+            _ => self.apply_batch(batch, out),
         }
     }
 

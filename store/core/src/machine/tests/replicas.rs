@@ -69,6 +69,7 @@ fn step() -> impl Strategy<Value = Step> {
 }
 
 /// Builds the commands for a step from the current state, so that most are valid.
+#[expect(clippy::too_many_lines, reason = "one arm for each kind of step")]
 fn command(machine: &Machine, step: &Step) -> Vec<Command> {
     match step {
         Step::Open(first, host) => {

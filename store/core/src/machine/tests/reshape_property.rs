@@ -356,6 +356,7 @@ fn duid(client: u8) -> Duid {
     Duid::new(&[0, 3, 0, 1, client]).unwrap()
 }
 
+#[expect(clippy::too_many_lines, reason = "one arm for each kind of step")]
 fn run(steps: Vec<Step>) -> Result<(), TestCaseError> {
     let mut model = Model {
         machine: Machine::default(),
