@@ -4,15 +4,18 @@ use std::fs::File;
 use std::io::Read;
 use std::path::Path;
 
-use leasehold_proto_grpc::text::{self, DecodeError, Decoded};
+use leasehold_proto_grpc::text::{self, DecodeError};
 
 const FILE_LEN_MAX: u64 = 1 << 20;
 
-/// Refuses invalid UTF-8, because replacing it would change the secret.
-pub(crate) fn read_secret(file: &Path) -> Result<String, String> {
+/// A secret that is not valid UTF-8 keeps its bytes, because they are what the other side compares.
+pub(crate) fn read_secret(file: &Path) -> Result<Vec<u8>, String> {
     let bytes = read(file)?;
-    let text = text::decode(&bytes).and_then(Decoded::exact);
-    Ok(text.map_err(|error| not_text(file, &error))?.into_owned())
+    let decoded = text::decode(&bytes).map_err(|error| not_text(file, &error))?;
+    if decoded.is_lossy {
+        return Ok(bytes);
+    }
+    Ok(decoded.text.into_owned().into_bytes())
 }
 
 /// Tolerates invalid UTF-8, which can be only in the remarks between the certificates.
@@ -36,5 +39,17 @@ fn read(file: &Path) -> Result<Vec<u8>, String> {
             file.display()
         )),
         Ok(_) => Ok(bytes),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_secret_in_latin_1_keeps_its_bytes() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, b"gr\xfcn").unwrap();
+        assert_eq!(read_secret(file.path()).unwrap(), b"gr\xfcn");
     }
 }

@@ -214,7 +214,7 @@ fn explain(error: &legacy::Error) -> Failure {
 
 /// Reads one secret per line. Errors never quote the file.
 fn read_secrets(file: &Path) -> Result<Vec<Hmac<Sha256>>, String> {
-    let secrets: Option<Vec<_>> = read_secret(file)?
+    let secrets: Option<Vec<_>> = String::from_utf8_lossy(&read_secret(file)?)
         .split_whitespace()
         .map(decode_secret)
         .collect();

@@ -99,22 +99,38 @@ impl LineWriter {
     }
 }
 
-/// Reads the secret as trimmed text, so that it does not depend on how an editor saved it.
+/// Reads the secret, trimmed. Text does not depend on how an editor saved it, and random bytes are used as they are.
 fn read_key(path: &Path) -> Result<Hmac<Sha256>, HistoryError> {
     let unusable = |detail: String| HistoryError::Key {
         path: path.to_owned(),
         detail,
     };
     let bytes = std::fs::read(path).map_err(|error| unusable(error.to_string()))?;
-    let text = text::decode(&bytes)
-        .and_then(Decoded::exact)
-        .map_err(|error| unusable(error.to_string()))?;
+    let text = text::decode(&bytes).and_then(Decoded::exact);
 
-    let secret = text.trim_ascii().as_bytes();
+    let secret = text
+        .as_deref()
+        .map_or(&bytes[..], str::as_bytes)
+        .trim_ascii();
     if secret.len() < KEY_LEN_MIN {
         return Err(unusable(format!(
             "the key is shorter than {KEY_LEN_MIN} characters"
         )));
     }
     Hmac::new_from_slice(secret).map_err(|error| unusable(error.to_string()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_key_of_random_bytes_is_used_as_it_is() {
+        let key = *b"\x9c\xf3\x00\x80 random \xff\x01\xc3\x28";
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, key).unwrap();
+
+        let expected = Hmac::<Sha256>::new_from_slice(&key).unwrap();
+        assert!(read_key(file.path()).unwrap().finalize() == expected.finalize());
+    }
 }

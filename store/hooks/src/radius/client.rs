@@ -50,7 +50,6 @@ impl Client {
     pub(crate) fn open(config: &RadiusConfig, timeout: Duration) -> Result<Self, String> {
         let secret = files::read_secret(&config.secret_file)?
             .trim_ascii()
-            .as_bytes()
             .to_vec();
         if secret.is_empty() || secret.iter().any(|byte| b"\r\n".contains(byte)) {
             return Err(format!(
