@@ -13,7 +13,7 @@ declare -A pid
 seed=0
 
 role() { if [[ $1 = *store* ]]; then echo store; else echo frontend; fi; }
-admin() { "$program" admin -c admin.toml "$@"; }
+admin() { "$program" -c admin.toml "$@"; }
 query() { curl -fsS -m 10 --noproxy '*' -g 'http://[::1]:9090/api/v1/query' --data-urlencode "query=$1" | jq -c .data.result; }
 query_matches() { [[ $(query "$1") = '[{'* ]]; }
 leader() { query 'leasehold_store_is_leader{job="leasehold"} == 1' | jq -er '.[0].metric.instance'; }
@@ -150,7 +150,7 @@ set_up() {
     write_networks
     for name in "${!number[@]}"; do start "$name"; done
     within 60 admin network apply network.toml
-    within 60 "$program" admin -c calm-admin.toml network apply calm-network.toml
+    within 60 "$program" -c calm-admin.toml network apply calm-network.toml
     within 60 admin status --check
     start_prometheus "$1"
     within 60 query_matches "sum(leasehold_ready) == ${#number[@]}"

@@ -22,7 +22,7 @@ declare -A pid
 names=() servers=()
 trap 'kill -9 "${pid[@]}" 2>/dev/null; wait 2>/dev/null; rm -rf "$dir"' EXIT
 
-admin() { "$leasehold" admin -c admin.toml "$@"; }
+admin() { "$leasehold" -c admin.toml "$@"; }
 apply() { admin network apply network.toml --allow-lease-loss >apply.log 2>&1 || { tail -5 apply.log >&2 && exit 1; }; }
 calc() { awk "BEGIN { printf \"%.${2:-1}f\", $1 }"; }
 await() {
@@ -164,7 +164,7 @@ measure() { # description, links, command...
     wait "${pid[probe]}"
     unset 'pid[probe]'
     slowest=$(sort -n calls | tail -1)
-    echo "$1: $(calc "$served - $started" 2) s; slowest \`admin nodes\`: $slowest ms; $(longest_wait)"
+    echo "$1: $(calc "$served - $started" 2) s; slowest \`nodes\`: $slowest ms; $(longest_wait)"
     echo "  idle after $(seconds_until_idle "$started") s; longest hold of the lock: $(longest_hold);" \
         "longest pause of the packet thread: $(longest_tick)"
 }

@@ -14,7 +14,7 @@ cd "$dir"
 declare -A pid
 trap 'kill -9 "${pid[@]}" 2>/dev/null; wait 2>/dev/null; rm -rf "$dir"' EXIT
 
-admin() { "$leasehold" admin -c admin.toml "$@"; }
+admin() { "$leasehold" -c admin.toml "$@"; }
 load() { "$leasehold" load --relay --server '[::1]:547' --output json "$@"; }
 median() { sort -g | awk '{ all[NR] = $1 } END { print all[int((NR + 1) / 2)] }'; }
 seconds() { local started=$EPOCHREALTIME; "$@" >/dev/null; awk "BEGIN { print $EPOCHREALTIME - $started }"; }

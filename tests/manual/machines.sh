@@ -57,7 +57,7 @@ start() { # unit, machines
 }
 has_exited() { [ ! -e "/proc/$1" ]; }
 
-admin() { on desk leasehold admin "$@"; }
+admin() { on desk leasehold "$@"; }
 is_healthy() { admin status --check && ! prints RECOVER admin status; }
 
 # Whether a command succeeds and its output matches a pattern.

@@ -90,13 +90,13 @@ impl Disaster {
     pub fn prepare(self, stores: &mut impl Stores) -> Result<()> {
         match self {
             Self::MajorityLost | Self::AllLost => Ok(()),
-            Self::StaleBackup => retry(stores, &["admin", "backup", BACKUP]),
+            Self::StaleBackup => retry(stores, &["backup", BACKUP]),
             Self::Reverted => {
                 stores.set_running(2, false)?;
                 copy(&data_dir(stores, 2), &stores.dir().join(SNAPSHOT))?;
                 stores.set_running(2, true)?;
                 stores.set_running(3, false)?;
-                retry(stores, &["admin", "status"])
+                retry(stores, &["status"])
             }
         }
     }

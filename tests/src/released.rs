@@ -24,7 +24,7 @@ pub fn program(release: &str) -> PathBuf {
     String::from_utf8_lossy(&built.stdout).trim().into()
 }
 
-/// Runs `leasehold admin` from the given binary with JSON output.
+/// Runs an admin command from the given binary with JSON output.
 ///
 /// # Panics
 ///
@@ -33,7 +33,7 @@ pub fn program(release: &str) -> PathBuf {
 pub fn admin(program: &Path, profile: &Path, args: &[&str]) -> Output {
     let mut command = Command::new(program);
     command
-        .args(["admin", "-c"])
+        .arg("-c")
         .arg(profile)
         .args(["--output", "json"])
         .args(args);

@@ -8,7 +8,6 @@ use crate::exit::Failure;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Output {
     /// Human-readable text.
-    #[value(alias = "human")]
     Table,
     /// JSON with stable field names.
     Json,
@@ -105,6 +104,5 @@ mod tests {
         };
         assert_eq!(written(Output::Json), r#"{"a":[1]}"#);
         assert_eq!(written(Output::Yaml), "---\na:\n- 1");
-        assert_eq!(Output::from_str("human", false), Ok(Output::Table));
     }
 }

@@ -32,7 +32,7 @@ pub struct Cli;
 
 impl CommandFactory for Cli {
     fn command() -> clap::Command {
-        tree::group_help(tree::promote_admin_commands(Command::command()))
+        tree::group_help(tree::add_admin_commands(Command::command()))
     }
 
     fn command_for_update() -> clap::Command {
@@ -103,11 +103,6 @@ enum Command {
     Bench(bench::BenchCommand),
     /// Validate configuration files, schedule backups or print the schema.
     Config(config::ConfigCommand),
-    /// Inspect and manage a running cluster.
-    ///
-    /// All of these commands also work without `admin`.
-    #[command(hide = true)]
-    Admin(AdminCommand),
     /// Monitor a cluster in the terminal.
     ///
     /// The screen refreshes every second and shows rows that need attention in red. Press q to quit. The
@@ -137,7 +132,6 @@ enum Command {
     ///
     /// A context is a named admin profile. Contexts are stored in $XDG_CONFIG_HOME/leasehold, by default
     /// ~/.config/leasehold.
-    #[command(alias = "contexts")]
     Context(context::ContextCommand),
     /// Diagnose problems with local nodes and the cluster, and suggest fixes.
     Doctor(doctor::DoctorCommand),
@@ -168,6 +162,9 @@ enum Command {
         #[arg(value_name = "DIR")]
         folder: PathBuf,
     },
+    /// Has no name of its own: [`tree`] adds its subcommands at the top level.
+    #[command(skip)]
+    Admin(AdminCommand),
 }
 
 /// Parses the arguments and runs the command. Usage errors exit with code 2.
@@ -194,15 +191,7 @@ pub fn main() -> ExitCode {
 fn parse(arguments: &[OsString]) -> Result<Command, Failure> {
     let root = Cli::command();
     let words = Words::split(&root, arguments);
-
-    // With `admin`, an option after the command overrides the same option before it.
-    let is_old_spelling = arguments.first().is_some_and(|word| word == "admin");
-    let arguments = if is_old_spelling {
-        arguments.to_vec()
-    } else {
-        words.command_first()
-    };
-
+    let arguments = words.command_first();
     let matches = root
         .clone()
         .try_get_matches_from([OsString::from("leasehold")].into_iter().chain(arguments));
@@ -226,7 +215,7 @@ fn command_of(matches: &clap::ArgMatches) -> Result<Command, clap::Error> {
         .subcommand_name()
         .is_some_and(|name| !Command::has_subcommand(name));
 
-    // clap copies the values of global options to the top level, so it can be parsed as if it were `admin`.
+    // clap copies the values of global options to the top level, which is where `AdminCommand` reads them.
     if is_admin {
         AdminCommand::from_arg_matches(matches).map(Command::Admin)
     } else {

@@ -10,7 +10,7 @@ fn parsed(line: &str) -> Result<String, String> {
 }
 
 #[test]
-fn short_and_old_spellings_are_equivalent() {
+fn options_may_come_before_between_or_after_the_command_names() {
     let options = "--store a:1 --store=b:1 --output json --stale --watch";
     for command in [
         "status",
@@ -22,14 +22,10 @@ fn short_and_old_spellings_are_equivalent() {
     ] {
         // The profile's name is also a command.
         for options in [options, "-c pools", "-cpools"] {
-            let old = parsed(&format!("admin {options} {command}")).unwrap();
+            let expected = parsed(&format!("{command} {options}")).unwrap();
             let between = format!("{command} ").replacen(' ', &format!(" {options} "), 1);
-            for line in [
-                format!("{options} {command}"),
-                format!("{command} {options}"),
-                between,
-            ] {
-                assert_eq!(parsed(line.trim_end()).unwrap(), old, "{line}");
+            for line in [format!("{options} {command}"), between] {
+                assert_eq!(parsed(line.trim_end()).unwrap(), expected, "{line}");
             }
         }
     }
@@ -44,14 +40,13 @@ fn list_is_the_default_in_singular_and_plural() {
         ("name", "--unfinished --fqdn a.example"),
         ("registration", "--link lan --duid 000301"),
     ] {
-        let old = parsed(&format!("{resource}s {filters}")).unwrap();
+        let expected = parsed(&format!("{resource}s {filters}")).unwrap();
         for line in [
             format!("{resource}s list {filters}"),
             format!("{resource} list {filters}"),
             format!("{resource} {filters} list"),
-            format!("admin {resource} list {filters}"),
         ] {
-            assert_eq!(parsed(&line).unwrap(), old, "{line}");
+            assert_eq!(parsed(&line).unwrap(), expected, "{line}");
         }
     }
 }
@@ -90,11 +85,7 @@ fn frontend_without_a_subcommand_is_the_daemon() {
             .unwrap()
             .starts_with("Frontend(")
     );
-    for line in [
-        "frontend",
-        "admin frontend -c a",
-        "frontend -c a --context b",
-    ] {
+    for line in ["frontend", "frontend -c a --context b"] {
         assert!(parsed(line).is_err(), "{line}");
     }
 }
@@ -118,6 +109,7 @@ fn near_misses_get_a_suggestion() {
     for (line, command) in [
         ("-c a statsu", "status"),
         ("pols", "pools"),
+        ("restore", "recover"),
         ("aply network.toml", "network apply"),
         ("reservation add", "hosts"),
         ("frontends drian fe-a", "frontends drain"),
@@ -125,9 +117,6 @@ fn near_misses_get_a_suggestion() {
         ("hosts ls", "hosts list"),
         ("pool guests", "pools show guests"),
         ("leases 2001:db8::1", "find 2001:db8::1"),
-        ("admin recover", "recover"),
-        ("admin -c admin.toml recover site.backup", "recover"),
-        ("admin restore", "recover"),
     ] {
         let message = parsed(line).unwrap_err();
         assert!(

@@ -1,6 +1,7 @@
 //! Arranges the command tree: admin commands at the top level, and grouped help.
 
-use clap::{Arg, Command};
+use clap::{Arg, Args, Command};
+use leasehold_admin::AdminCommand;
 
 /// A section of `leasehold --help`.
 struct Group {
@@ -52,13 +53,11 @@ const GROUPS: [Group; 3] = [
     },
 ];
 
-/// Copies the subcommands and options of `admin` to the top level.
+/// Adds the admin commands and their options to the top level.
 ///
 /// The options cannot be global there, because other commands have their own `-c` and `--output`.
-pub(super) fn promote_admin_commands(mut root: Command) -> Command {
-    let Some(admin) = root.find_subcommand("admin").cloned() else {
-        return root;
-    };
+pub(super) fn add_admin_commands(mut root: Command) -> Command {
+    let admin = AdminCommand::augment_args(Command::new("leasehold"));
     let with_options = |command: &Command| with_options_of(&admin, command);
 
     for command in admin.get_subcommands() {

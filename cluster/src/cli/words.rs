@@ -100,12 +100,6 @@ impl<'a> Words<'a> {
 
         let (typed, commands) = match self.path[..] {
             [] => (word.to_owned(), similar(root, word)),
-            [parent] if parent.get_name() == "admin" && root.find_subcommand(word).is_some() => {
-                (format!("admin {word}"), vec![word.to_owned()])
-            }
-            [parent] if parent.get_name() == "admin" => {
-                (format!("admin {word}"), similar(root, word))
-            }
             [parent] => (
                 format!("{parent} {word}"),
                 vec![related(root, parent, word)?],

@@ -197,9 +197,7 @@ mod tests {
     fn completes_commands_options_values_and_files() {
         for (line, end, lines) in [
             ("leasehold frontend dr", "dr", "words|drain"),
-            ("leasehold admin poo", "poo", "words|pools"),
             ("leasehold pool sh", "sh", "words|show"),
-            ("leasehold adm", "adm", "words|admin"),
             ("leasehold --store [::1]:7547 poo", "poo", "words|pools"),
             ("leasehold pools --outp", "--outp", "words|--output"),
             ("leasehold pools --output=y", "y", "words|yaml"),

@@ -169,19 +169,16 @@ mod tests {
     fn extracts_only_store_options() {
         let kept = |line: &str| store_options(&shlex::split(line).unwrap())[1..].join("|");
         assert_eq!(
-            kept("leasehold admin -c 'a b.toml' leases --pool x"),
+            kept("leasehold -c 'a b.toml' leases --pool x"),
             "--config|a b.toml"
         );
+        assert_eq!(kept("leasehold leases --link -ca.toml"), "--config|a.toml");
         assert_eq!(
-            kept("leasehold admin leases --link -ca.toml"),
-            "--config|a.toml"
-        );
-        assert_eq!(
-            kept("leasehold admin --output json --context=b pools"),
+            kept("leasehold --output json --context=b pools"),
             "--context|b"
         );
         assert_eq!(
-            kept("leasehold admin --insecure-loopback ranges --store [::1]:7"),
+            kept("leasehold --insecure-loopback ranges --store [::1]:7"),
             "--insecure-loopback|--store|[::1]:7"
         );
     }

@@ -29,10 +29,7 @@ fn hosts_are_added_imported_exported_and_removed() {
     let profile = cluster.layout().profile_file();
     let run = |line: &str, code| {
         let mut command = Command::new(BINARY);
-        command
-            .args(["admin", "-c"])
-            .arg(&profile)
-            .args(line.split(' '));
+        command.arg("-c").arg(&profile).args(line.split(' '));
         let output = command
             .current_dir(dir.path())
             .stdin(Stdio::null())

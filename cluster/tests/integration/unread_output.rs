@@ -8,8 +8,9 @@ use std::path::Path;
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::{Duration, Instant};
 
-use clap::CommandFactory;
+use clap::{Args, CommandFactory};
 use leasehold::cli::Cli;
+use leasehold_admin::AdminCommand;
 use leasehold_load::local::{LocalCluster, Options};
 
 const BINARY: &str = env!("CARGO_BIN_EXE_leasehold");
@@ -108,7 +109,7 @@ fn sigpipe_ends_commands_but_not_nodes() {
     cluster.apply_network(Path::new(&network)).unwrap();
     cluster.wait_serving(&["fe-a"]).unwrap();
 
-    let admin = ["admin", "-c", &profile];
+    let admin = ["-c", &profile];
     let mut lines: Vec<Vec<&str>> = vec![
         vec!["certs", "init", "--dir", &pki, "--cluster", "home"],
         vec![
@@ -220,7 +221,7 @@ fn sigpipe_ends_commands_but_not_nodes() {
         .get_subcommands()
         .map(clap::Command::get_name)
         .collect();
-    let admin = command.find_subcommand("admin").unwrap();
+    let admin = AdminCommand::augment_args(clap::Command::new("leasehold"));
     let untested: Vec<_> = all
         .difference(&tested)
         .filter(|name| admin.find_subcommand(name).is_none())

@@ -67,7 +67,7 @@ fn warns_about_missing_crl_and_suspicious_network_settings() {
     let admin = |args: &[&str]| {
         let mut command = Command::new(BINARY);
         command
-            .args(["admin", "-c"])
+            .arg("-c")
             .arg(cluster.layout().profile_file())
             .args(args);
         let output = command.stdin(Stdio::null()).output().unwrap();
@@ -115,7 +115,7 @@ fn disruptive_change_is_shown_and_needs_confirmation_in_a_terminal() {
     let admin = |args: &[&str]| {
         let mut command = Command::new(BINARY);
         command
-            .args(["admin", "-c"])
+            .arg("-c")
             .arg(cluster.layout().profile_file())
             .args(["network"])
             .args(args);

@@ -13,7 +13,7 @@ install_and_lease() { # heading, number of the block with the install command
     first_lease
     echo "from the installation to the first lease: $(($(date +%s%3N) - started)) ms"
     page a getting-started "Run on one machine" 2
-    within 10 "the store knows the lease" on a "leasehold admin lease $address"
+    within 10 "the store knows the lease" on a "leasehold lease $address"
 }
 
 part_tarball() { install_and_lease Tarball 2; }
@@ -115,7 +115,7 @@ history_log() {
         grep 2001:db8:1: /var/log/leasehold/history.log-*"
 }
 
-has_incarnation() { on a "leasehold admin --output json status" | jq -e ".incarnation == $1"; }
+has_incarnation() { on a "leasehold --output json status" | jq -e ".incarnation == $1"; }
 
 restore() {
     local old_address=$address
@@ -127,7 +127,7 @@ restore() {
     page a guides/recovery "Restore the cluster" 1
     within 30 "the cluster is restored" has_incarnation 2
     on a "systemctl restart leasehold-store"
-    within 30 "the store knows the lease, also after a restart" on a "leasehold admin lease $address"
+    within 30 "the store knows the lease, also after a restart" on a "leasehold lease $address"
     restart_client '/^default-duid/!d'
     check "the client gets its address again" test "$address" = "$old_address"
     on a "systemctl show -p StatusText leasehold-frontend"

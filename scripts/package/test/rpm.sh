@@ -64,7 +64,7 @@ install_rpm() {
     check "the licences are marked as such" on a "rpm --query --licensefiles leasehold | grep THIRD-PARTY"
     on a "leasehold init --prefix 2001:db8:1::/64 --interface eth0 --start"
     first_lease
-    within 10 "the store knows the lease" on a "leasehold admin lease $address"
+    within 10 "the store knows the lease" on a "leasehold lease $address"
     check "running the services changed no packaged file" on a "rpm --verify leasehold"
 }
 
@@ -89,12 +89,12 @@ upgrade_rpm() {
     check "the store node was restarted first" happened_in_order leasehold-store ActiveEnter leasehold-frontend ActiveExit
     check "both are still enabled" services_are active enabled
     check "leasehold-routes was not started" on a "systemctl show -p AssertTimestampMonotonic leasehold-routes | grep =0"
-    within 30 "the store still knows the lease" on a "leasehold admin lease $address"
+    within 30 "the store still knows the lease" on a "leasehold lease $address"
 
     was=$(main_pid a leasehold-frontend)
     on a "systemctl stop leasehold-store; rpm --reinstall newer/*.rpm; systemctl start leasehold-store"
     check "a frontend without a store was left alone" test "$(main_pid a leasehold-frontend)" = "$was"
-    within 30 "the store is back" on a "leasehold admin lease $address"
+    within 30 "the store is back" on a "leasehold lease $address"
 }
 
 remove_rpm() {
@@ -112,5 +112,5 @@ remove_rpm() {
     check "the users and the log directory remain" on a "id leasehold-store; id leasehold-frontend; ls /var/log/leasehold"
     # Without the frontend, the lease can only come from the store's own data.
     on a "rpm --install newer/*.rpm; systemctl start leasehold-store"
-    within 30 "the store knows the lease after a new installation" on a "leasehold admin lease $address"
+    within 30 "the store knows the lease after a new installation" on a "leasehold lease $address"
 }

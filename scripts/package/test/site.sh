@@ -2,7 +2,7 @@
 
 declare -A store_of=([a]=store-1 [b]=store-2 [c]=store-3) frontend_of=([a]=fe-a [b]=fe-b)
 # The admin command, run on machine a.
-admin="leasehold admin"
+admin=leasehold
 
 admin_output_matches() { on a "$admin --output json $1" | jq -e "$2"; }
 all_nodes_answer() { admin_output_matches nodes 'length == 3 and all(.reachable)'; }

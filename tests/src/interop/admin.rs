@@ -1,4 +1,4 @@
-//! Queries and controls a [`Deployment`] through `leasehold admin`.
+//! Queries and controls a [`Deployment`] through the admin commands.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -12,7 +12,7 @@ use super::{Deployment, TIMEOUT};
 use crate::cluster::binary;
 use crate::netns::{Lab, Node, Side, wait_until};
 
-/// Seconds per `leasehold admin` call, as an argument for `timeout`.
+/// Seconds per admin command, as an argument for `timeout`.
 const ADMIN_TIMEOUT: &str = "20";
 
 impl Deployment<'_> {
@@ -183,7 +183,7 @@ impl Deployment<'_> {
             .map(drop)
     }
 
-    /// Runs `leasehold admin` with `args` against any store node, and returns its JSON output.
+    /// Runs an admin command with `args` against any store node, and returns its JSON output.
     ///
     /// # Errors
     ///
@@ -226,15 +226,15 @@ impl Deployment<'_> {
     }
 }
 
-/// Runs `leasehold admin` in a node's namespace, and returns its JSON output.
+/// Runs an admin command in a node's namespace, and returns its JSON output.
 pub(crate) fn run_admin(lab: &Lab, node: Node, profile: &Path, args: &[&str]) -> Result<Value> {
     let mut command = lab.command(node, "timeout");
     command
         .arg(ADMIN_TIMEOUT)
         .arg(binary())
-        .args(["admin", "--output", "json", "-c"]);
+        .args(["--output", "json", "-c"]);
     command.arg(profile).args(args);
-    let output = command.output().context("cannot run leasehold admin")?;
+    let output = command.output().context("cannot run leasehold")?;
     let stderr = String::from_utf8_lossy(&output.stderr);
     ensure!(
         output.status.success(),

@@ -96,14 +96,7 @@ pub fn migrate<'lab>(lab: &'lab Lab, old: &OldServer<'_>) -> Result<(Deployment<
         "{}",
         leasehold(
             lab,
-            &[
-                "admin",
-                "hosts",
-                "import",
-                "hosts.csv",
-                "-c",
-                "leasehold/admin.toml"
-            ]
+            &["hosts", "import", "hosts.csv", "-c", "leasehold/admin.toml"]
         )?
     );
     // This address is outside the pool, so after a rollback Kea renews it only if the host was exported.

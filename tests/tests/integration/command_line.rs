@@ -285,7 +285,6 @@ fn bash_completes_cluster_objects_and_files() {
         assert!(is_done, "`{typed}` does not get `{completion}`");
     };
     completes("stat", "us ");
-    completes("admin ranges --pool pre", "fixes ");
     completes("ranges --pool pre", "fixes ");
     completes("leases --pool=add", "resses ");
     completes("leases --duid 00:03:00:01 --link ", "lan ");
@@ -303,7 +302,7 @@ fn bash_completes_cluster_objects_and_files() {
 
     // Completion gives up on a hung store sooner than a normal command.
     cluster.signal("store-1", Signal::SIGSTOP).unwrap();
-    let line = "leasehold admin -c admin.toml ranges --pool ";
+    let line = "leasehold -c admin.toml ranges --pool ";
     let started = std::time::Instant::now();
     assert_eq!(
         expect_exit(

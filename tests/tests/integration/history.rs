@@ -18,7 +18,6 @@ fn changes_of(cluster: &LocalCluster, node: usize) -> String {
     let file = |name: &str| cluster.layout().certificates().join(name);
     let mut command = Command::new(binary());
     command.args([
-        "admin",
         "--stale",
         "--output",
         "json",
@@ -175,10 +174,9 @@ fn history_query_warns_about_gaps() {
     check_contains(stderr_of(&cluster, &["history", &address]), "starts at 20").unwrap();
 
     let mut misspelt = Command::new(binary());
-    let misspelt =
-        misspelt
-            .env("TZ", "Europe/Berln")
-            .args(["admin", "history", "--at", "2026-03-01"]);
+    let misspelt = misspelt
+        .env("TZ", "Europe/Berln")
+        .args(["history", "--at", "2026-03-01"]);
     check_contains(
         String::from_utf8(misspelt.output().unwrap().stderr).unwrap(),
         "unknown time zone",
@@ -226,33 +224,31 @@ fn history_returns_with_a_backup_and_the_lost_period_is_a_gap() {
     admin_json(&cluster, &["lease", "free", &address, "--i-made-sure"]);
     let saved = String::from_utf8(admin(&cluster, &["history", "--from", "1h"]).stdout).unwrap();
     let written = cluster
-        .leasehold(&["admin", "backup", "--history", "daily"])
+        .leasehold(&["backup", "--history", "daily"])
         .unwrap();
     assert!(
         written["history"]["changes"].as_u64() > Some(20),
         "{written}"
     );
     assert_eq!(
-        cluster
-            .leasehold(&["admin", "backup", "--check", "daily"])
-            .unwrap(),
+        cluster.leasehold(&["backup", "--check", "daily"]).unwrap(),
         written
     );
     let bytes = std::fs::read(dir.path().join("daily")).unwrap();
     std::fs::write(dir.path().join("cut"), &bytes[..bytes.len() - 5]).unwrap();
     cluster
-        .leasehold(&["admin", "backup", "--check", "cut"])
+        .leasehold(&["backup", "--check", "cut"])
         .unwrap_err();
     obtain_leases(&mut cluster, 1, 2);
-    cluster.leasehold(&["admin", "backup", "hourly"]).unwrap();
+    cluster.leasehold(&["backup", "hourly"]).unwrap();
     cluster
-        .leasehold(&["admin", "backup", "--check", "--history", "hourly"])
+        .leasehold(&["backup", "--check", "--history", "hourly"])
         .unwrap_err();
 
     let is_restored = |cluster: &LocalCluster| {
         (0..3).try_for_each(|node| check_contains(changes_of(cluster, node), &saved))?;
         let found = cluster
-            .leasehold(&["admin", "history", &address])
+            .leasehold(&["history", &address])
             .map_err(|error| error.to_string())?;
         let has_gap = found["missing"][0]["from"] == written["history"]["until"];
         (has_gap && found["holdings"][0]["end"] == "ended")
@@ -287,7 +283,7 @@ fn a_restore_without_the_history_does_not_make_a_lease_start_earlier() {
     std::thread::sleep(pause);
     let before = jiff::Timestamp::now() - Duration::from_secs(2);
     let address = obtain_leases(&mut cluster, 1, 1).held[0].prefix.to_string();
-    cluster.leasehold(&["admin", "backup", "hourly"]).unwrap();
+    cluster.leasehold(&["backup", "hourly"]).unwrap();
     std::thread::sleep(pause);
 
     Disaster::AllLost.strike(&mut cluster).unwrap();

@@ -209,7 +209,7 @@ fn a_description_stays_text_in_csv_and_on_the_terminal() {
     let printed = |args: &[&str]| {
         let mut command = Command::new(binary());
         command
-            .args(["admin", "-c"])
+            .arg("-c")
             .arg(cluster.layout().profile_file())
             .args(args);
         String::from_utf8(command.output().unwrap().stdout).unwrap()

@@ -19,7 +19,7 @@ struct Tracer {
 impl Tracer {
     fn start(profile: &str, duid: &str) -> Self {
         let arguments = [
-            "admin", "-c", profile, "trace", "--duid", duid, "--for", "5m", "--output", "json",
+            "-c", profile, "trace", "--duid", duid, "--for", "5m", "--output", "json",
         ];
         let mut child = Command::new(binary())
             .args(arguments)

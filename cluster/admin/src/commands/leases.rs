@@ -44,7 +44,6 @@ pub(crate) enum StateFilter {
     Active = v1::LeaseState::Active as isize,
     Expired = v1::LeaseState::Expired as isize,
     Released = v1::LeaseState::Released as isize,
-    #[value(alias = "pending_free")]
     PendingFree = v1::LeaseState::PendingFree as isize,
     Free = v1::LeaseState::Free as isize,
     FreeBackup = v1::LeaseState::FreeBackup as isize,

@@ -254,7 +254,7 @@ pub(crate) enum Action {
     /// twice.
     ReplaceMachine(replace_machine::ReplaceArguments),
     /// Apply, show, compare or roll back the network configuration.
-    #[command(subcommand, alias = "networks")]
+    #[command(subcommand)]
     Network(NetworkAction),
     /// Create, list or revoke tokens for `leasehold join` and the HTTP API.
     Tokens {

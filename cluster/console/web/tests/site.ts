@@ -122,7 +122,7 @@ export class Site {
   }
 
   async admin(...args: string[]) {
-    return JSON.parse(await this.run("admin", "-c", "admin.toml", "--output", "json", ...args));
+    return JSON.parse(await this.run("-c", "admin.toml", "--output", "json", ...args));
   }
 
   write(name: string, content: string | Buffer): string {

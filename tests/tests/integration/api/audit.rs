@@ -16,7 +16,7 @@ use crate::site::{STORES, TIMEOUT, admin, admin_json, until};
 fn admin_with(cluster: &LocalCluster, [ca, cert, key]: &[PathBuf; 3], args: &[&str]) -> Output {
     let mut command = Command::new(binary());
     command
-        .args(["admin", "--output", "json", "--ca"])
+        .args(["--output", "json", "--ca"])
         .arg(ca)
         .arg("--cert")
         .arg(cert)

@@ -126,7 +126,7 @@ fn all_pages_have_the_same_revision() {
     let listing = cluster.layout().dir().join("leases.json");
     let mut command = Command::new(binary());
     command
-        .args(["admin", "--output", "json", "leases", "-c"])
+        .args(["--output", "json", "leases", "-c"])
         .arg(cluster.layout().profile_file());
     let mut command = command
         .stdin(Stdio::null())
@@ -162,7 +162,7 @@ fn a_listing_continues_after_its_reader_has_paused() {
     admin_json(&cluster, &["nodes", "lead", "store-3"]);
 
     let mut command = Command::new(binary())
-        .args(["admin", "--output", "json", "leases", "-c"])
+        .args(["--output", "json", "leases", "-c"])
         .arg(cluster.layout().profile_file())
         .stdout(Stdio::piped())
         .spawn()

@@ -13,7 +13,7 @@ use crate::site::{admin_json, obtain_leases, until};
 fn follow(cluster: &mut LocalCluster, what: &[&str]) -> BackgroundProcess {
     let mut command = Command::new(binary());
     command
-        .args(["admin", "--output", "json", "-c"])
+        .args(["--output", "json", "-c"])
         .arg(cluster.layout().profile_file())
         .arg("follow")
         .args(what);

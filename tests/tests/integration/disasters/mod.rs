@@ -162,7 +162,7 @@ fn run(disaster: Disaster, frontends: Frontends) {
     let mut commands = u8::from(report["action"] != "none");
     if report["status"]["network_version"] == 0 {
         cluster
-            .leasehold(&["admin", "network", "apply", "network.toml"])
+            .leasehold(&["network", "apply", "network.toml"])
             .unwrap();
         commands += 1;
     }
@@ -337,17 +337,17 @@ fn overlooked_backup_is_kept_and_can_be_restored_later() {
     for first_attempt in [&["recover", "--yes", "old"][..], &["recover", "--yes"]] {
         let (mut cluster, _dir) = start();
         let mut clients = Clients::new(servers(&cluster));
-        cluster.leasehold(&["admin", "backup", "old"]).unwrap();
+        cluster.leasehold(&["backup", "old"]).unwrap();
         add_clients(&mut cluster, &mut clients);
-        let latest = cluster.leasehold(&["admin", "backup", "latest"]).unwrap();
+        let latest = cluster.leasehold(&["backup", "latest"]).unwrap();
         let before = active_leases(&mut cluster);
         strike(&mut cluster, Disaster::AllLost, Frontends::Restarted);
         cluster.start_all().unwrap();
         cluster.leasehold(first_attempt).unwrap();
         cluster
-            .leasehold(&["admin", "network", "apply", "network.toml"])
+            .leasehold(&["network", "apply", "network.toml"])
             .unwrap();
-        cluster.leasehold(&["admin", "backup", "latest"]).unwrap();
+        cluster.leasehold(&["backup", "latest"]).unwrap();
 
         let kept = format!("latest.{}", latest["cluster_id"].as_str().unwrap());
         assert_eq!(

@@ -47,10 +47,7 @@ fn a_new_site_has_no_finding_until_its_link_or_port_fails() {
             fs::write(&frontend, &text)?;
             let _store = lab.spawn(machine, &line("store -c", &store))?;
             let mut frontend_process = lab.spawn(machine, &line("frontend -c", &frontend))?;
-            let apply = line(
-                &format!("admin -c {} network apply", profile.display()),
-                &network,
-            );
+            let apply = line(&format!("-c {} network apply", profile.display()), &network);
             wait_until("the network", TIMEOUT, || Ok(lab.run(machine, &apply).ok()))?;
             let diagnose = || doctor_at(lab, machine, &[&store, &frontend], Some(&profile));
             expect_healthy(&["neighbours"], diagnose);

@@ -399,10 +399,7 @@ impl Site {
         let terminal = nix::pty::openpty(None, None).unwrap();
         nix::unistd::write(&terminal.master, b"n\n").unwrap();
         let mut command = Command::new(binary());
-        command
-            .args(["admin", "-c"])
-            .arg(self.path("admin.toml"))
-            .args(args);
+        command.arg("-c").arg(self.path("admin.toml")).args(args);
         command
             .stdin(terminal.slave.try_clone().unwrap())
             .stderr(terminal.slave);

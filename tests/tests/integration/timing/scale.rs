@@ -255,7 +255,7 @@ fn expect_no_lease_twice(outcomes: &[&Outcome]) {
 fn drain(cluster: &LocalCluster, action: &str, frontend: &str) {
     let profile = cluster.layout().profile_file();
     let output = Command::new(binary())
-        .args(["admin", "-c"])
+        .arg("-c")
         .arg(profile)
         .args(["frontend", action, frontend])
         .output()
