@@ -31,6 +31,7 @@ await() {
     echo "timed out waiting for: $*" >&2
     exit 1
 }
+active='(.leases[] | select(.state == "active").count)'
 status() { admin --output json status | jq -e "$1"; }
 all_live() { status '.relationships | length > 0 and all(.primary_live and .secondary_live)'; }
 cpu_seconds() { for one; do cat "/proc/$one/stat"; done | awk -v hz="$(getconf CLK_TCK)" '{ all += $14 + $15 } END { print all / hz }'; }
@@ -261,7 +262,7 @@ start_pair_with_leases() { # leases
     "$leasehold" load --relay "${servers[@]}" --link-address 2001:db8:1::1 --seed 1 --clients $(($1 / 2)) --ia both \
         --duration 1h >/dev/null 2>&1 &
     pid[load]=$!
-    for _ in {1..600}; do status ".leases.ACTIVE >= $1" >/dev/null && break; sleep 1; done
+    for _ in {1..600}; do status "$active >= $1" >/dev/null && break; sleep 1; done
     kill "${pid[load]}" && wait "${pid[load]}" || true
     unset 'pid[load]'
 }
@@ -275,7 +276,7 @@ recovery() {
     sleep 2
     started=$EPOCHREALTIME
     "$leasehold" recover -c admin.toml site.backup --yes >recover.log 2>&1 || { cat recover.log >&2 && exit 1; }
-    echo "recover: $(calc "$EPOCHREALTIME - $started") s, $(admin --output json status | jq .leases.ACTIVE) leases"
+    echo "recover: $(calc "$EPOCHREALTIME - $started") s, $(status "$active") leases"
     finish_load
     longest_wait
 }

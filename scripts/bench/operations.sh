@@ -73,7 +73,7 @@ history() {
     changes=$(admin --output json history --from 1d 2>/dev/null | wc -l)
     bytes=$(du -sb machines/127.0.0.1/own/history | cut -f1)
     echo "$changes changes in $((bytes >> 20)) MiB: $((bytes / changes)) bytes per change"
-    admin --output json leases --limit 50000 | jq -r '.[] | "\(.lease) \(.duid)"' | shuf -n 21 >samples
+    admin --output json leases --limit 50000 | jq -r '.[] | "\(.address) \(.duid)"' | shuf -n 21 >samples
     echo "by address: $(while read -r lease _; do seconds admin history "$lease"; done <samples | median) s"
     echo "by client:  $(while read -r _ duid; do seconds admin history --duid "$duid"; done <samples | median) s"
     echo "admin nodes, for comparison: $(while read -r _; do seconds admin nodes; done <samples | median) s"

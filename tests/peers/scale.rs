@@ -113,8 +113,8 @@ fn leases(server: &RunningServer<'_>) -> Result<f64> {
         .as_ref()
         .context("Leasehold has a cluster")?
         .admin(&["status"])?;
-    status["leases"]["ACTIVE"]
-        .as_f64()
+    leasehold_tests::cluster::active_count(&status)
+        .map(|count| count as f64)
         .with_context(|| format!("no count of leases in {status}"))
 }
 

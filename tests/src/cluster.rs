@@ -287,6 +287,13 @@ pub fn active_leases(cluster: &mut LocalCluster) -> BTreeMap<Prefix, Vec<u8>> {
         .collect()
 }
 
+/// The number of active leases in the JSON of a status or a pool.
+#[must_use]
+pub fn active_count(printed: &serde_json::Value) -> Option<u64> {
+    let mut counts = printed["leases"].as_array()?.iter();
+    counts.find(|entry| entry["state"] == "active")?["count"].as_u64()
+}
+
 /// Asserts that every client was answered correctly and none lost a lease.
 pub fn expect_clean(what: &str, outcome: &Outcome) {
     let report = &outcome.report;

@@ -3,29 +3,24 @@
 use std::collections::BTreeSet;
 
 use clap::Args;
+use leasehold_client::json::resource;
 use leasehold_common::bytes::hex;
 use leasehold_common::exit::Failure;
 use leasehold_proto::types::{did_you_mean, parse_hex};
 use serde::Serialize;
-use serde_json::Value;
+use serde_json::{Map, Value};
 
 /// The endings of the names of fields that contain bytes in hex.
-const HEX_FIELDS: [&str; 6] = [
-    "duid",
-    "mac",
-    "macs",
-    "link_layer",
-    "link_layers",
-    "relay_chain",
-];
+const HEX_FIELDS: [&str; 5] = ["duid", "mac", "macs", "link_layer", "relay_chain"];
 
 /// The conditions that a row must meet, all of them.
 #[derive(Args, Debug)]
 pub(crate) struct RowFilter {
     /// Show only rows that match FIELD=VALUE, FIELD!=VALUE or FIELD~SUBSTRING.
     ///
-    /// Use the field names of --output json, with dots for nested fields. Values are case-insensitive. If the
-    /// option is repeated, a row must match every condition.
+    /// Use the field names of --output json, with dots for nested fields. The first part can be left out, as in
+    /// `call` for `record.call`. Values are case-insensitive. If the option is repeated, a row must match every
+    /// condition.
     #[arg(long = "filter", global = true, value_name = "CONDITION", value_parser = Condition::parse)]
     conditions: Vec<Condition>,
 }
@@ -104,21 +99,7 @@ impl Condition {
     }
 
     fn matches(&self, row: &Value) -> Result<bool, Failure> {
-        let field = &self.path[0];
-        let both = [row, &row["resource"]];
-        let Some(row) = both.into_iter().find(|row| row.get(field).is_some()) else {
-            let keys = both
-                .into_iter()
-                .filter_map(Value::as_object)
-                .flat_map(|row| row.keys());
-            let known = Vec::from_iter(BTreeSet::from_iter(keys.map(String::as_str)));
-            let hint = did_you_mean(field, known.iter().copied());
-            let message = format!(
-                "--filter: unknown field `{field}`{hint}\nAvailable fields: {}",
-                known.join(", ")
-            );
-            return Err(Failure::usage(message));
-        };
+        let row = object_with(row, &self.path[0])?;
 
         // DUIDs and MAC addresses match in any notation.
         let is_hex = self
@@ -147,6 +128,31 @@ impl Condition {
             }),
         })
     }
+}
+
+/// The row if it has this field, or else the first of its objects that has.
+fn object_with<'r>(row: &'r Value, field: &str) -> Result<&'r Value, Failure> {
+    let nested = row.as_object().into_iter().flat_map(Map::values);
+    let objects = Vec::from_iter(std::iter::once(row).chain(nested));
+    if let Some(object) = objects.iter().find(|object| object.get(field).is_some()) {
+        return Ok(object);
+    }
+
+    // The history has no lease for a registration, but its other rows may have the field.
+    if row.get(resource::KEY).is_some_and(Value::is_null) {
+        return Ok(row);
+    }
+
+    let keys = objects
+        .into_iter()
+        .filter_map(Value::as_object)
+        .flat_map(Map::keys);
+    let known = Vec::from_iter(BTreeSet::from_iter(keys.map(String::as_str)));
+    let hint = did_you_mean(field, known.iter().copied());
+    Err(Failure::usage(format!(
+        "--filter: unknown field `{field}`{hint}\nAvailable fields: {}",
+        known.join(", ")
+    )))
 }
 
 /// Whether any value at `path` satisfies `test`. Both the JSON and the table spelling are tried.
@@ -223,6 +229,21 @@ mod tests {
             assert!(matches(text), "{text}");
         }
         assert!(!matches("mac!=525400123456") && !matches("name=ab-cd"));
+    }
+
+    #[test]
+    fn a_nested_field_needs_its_path_only_if_the_row_has_one_of_that_name() {
+        let row = json!({ "name": "outer", "record": { "name": "inner", "call": "Backup" } });
+        let matches = |text| Condition::parse(text).unwrap().matches(&row).unwrap();
+        for text in [
+            "call=backup",
+            "record.call=backup",
+            "name=outer",
+            "record.name=inner",
+        ] {
+            assert!(matches(text), "{text}");
+        }
+        assert!(!matches("name=inner"));
     }
 
     #[test]

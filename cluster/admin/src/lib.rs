@@ -18,7 +18,7 @@ mod hints;
 mod options;
 pub mod recover;
 pub mod resources;
-pub mod view;
+mod view;
 mod watch;
 
 #[cfg(test)]

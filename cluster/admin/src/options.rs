@@ -4,10 +4,13 @@ use std::time::Duration;
 
 use clap::Args;
 use comfy_table::Table;
+use leasehold_client::json::Timed;
 use leasehold_common::exit::Failure;
 use leasehold_common::format::Output;
 use leasehold_common::table::{brief_text, details};
 use leasehold_config::{format_duration, parse_duration};
+use leasehold_store_formats::wall_clock::WallClock;
+use prost::Message;
 use serde::Serialize;
 
 use crate::connection::StoreArguments;
@@ -73,19 +76,25 @@ impl GlobalOptions {
         self.render(&rows, |rows| table(rows))
     }
 
-    /// Like [`Self::render_rows`], for items whose JSON form is another type.
-    pub(crate) fn render_list<T: Clone, R: Serialize>(
+    /// Like [`Self::render_rows`], for messages without cluster times.
+    pub(crate) fn render_messages<M: Message + Clone>(
         &self,
-        items: &[T],
-        record: impl Fn(&T) -> R,
-        table: impl FnOnce(&[T]) -> String,
+        messages: &[M],
+        table: impl FnOnce(&[M]) -> String,
     ) -> Result<String, Failure> {
-        let rows = items.iter().map(|item| Row {
-            item,
-            record: record(item),
-        });
+        self.render_timed(messages, &WallClock::default(), table)
+    }
+
+    /// Like [`Self::render_rows`], for the messages of a response with this clock.
+    pub(crate) fn render_timed<M: Message + Clone>(
+        &self,
+        messages: &[M],
+        clock: &WallClock,
+        table: impl FnOnce(&[M]) -> String,
+    ) -> Result<String, Failure> {
+        let rows = messages.iter().map(|message| Timed { message, clock });
         self.render_rows(rows, |rows| {
-            table(&Vec::from_iter(rows.iter().map(|row| row.item.clone())))
+            table(&Vec::from_iter(rows.iter().map(|row| row.message.clone())))
         })
     }
 
@@ -96,14 +105,6 @@ impl GlobalOptions {
             None => brief_text(table, brief, self.wide),
         }
     }
-}
-
-#[derive(Serialize)]
-#[serde(transparent)]
-struct Row<'i, T, R> {
-    #[serde(skip)]
-    item: &'i T,
-    record: R,
 }
 
 pub(crate) fn parse_interval(text: &str) -> Result<Duration, String> {

@@ -17,7 +17,7 @@ const LIMIT_ID: &str = "rows";
 struct Resource {
     command: &'static str,
     noun: &'static str,
-    /// The JSON fields that identify a row. If there are none, no `show` is added.
+    /// The paths of the JSON fields that identify a row. If there are none, no `show` is added.
     keys: &'static [&'static str],
     key_help: &'static str,
 }
@@ -38,8 +38,9 @@ static RESOURCES: [Resource; 16] = [
     Resource::new("tokens", "token").by(&["name", "id"], "Token name or ID"),
     Resource::new("hooks", "hook").by(&["name"], "Hook name"),
     Resource::new("lookups", "lookup").by(&["name"], "Lookup name"),
-    Resource::new("names", "DNS name").by(&["name", "address"], "DNS name or address"),
-    Resource::new("registrations", "registration").by(&["address"], "Registered address"),
+    Resource::new("names", "DNS name").by(&["fqdn", "address"], "DNS name or address"),
+    Resource::new("registrations", "registration")
+        .by(&["registration/address"], "Registered address"),
     Resource::new("ranges", "range").by(&["first"], "First address of the range"),
     Resource::new("events", "event").by(&["number"], "Event number"),
     Resource::new("conflicts", "conflict").by(&["number"], "Conflict number"),
@@ -77,7 +78,7 @@ impl Resource {
 
     fn show(&self) -> Option<Command> {
         let value_name = match *self.keys.first()? {
-            "name" => "NAME",
+            "name" | "fqdn" => "NAME",
             "number" => "NUMBER",
             _ => "ADDRESS",
         };
@@ -156,11 +157,14 @@ impl Selection {
         };
 
         let row = json!(row);
-        resource.keys.iter().any(|key| match &row[key] {
-            Value::String(text) => canonical(text) == canonical(name),
-            Value::Number(number) => number.as_u64() == name.parse().ok(),
-            _ => false,
-        })
+        resource
+            .keys
+            .iter()
+            .any(|key| match row.pointer(&format!("/{key}")) {
+                Some(Value::String(text)) => canonical(text) == canonical(name),
+                Some(Value::Number(number)) => number.as_u64() == name.parse().ok(),
+                _ => false,
+            })
     }
 
     /// The row to show, of those that match.

@@ -86,17 +86,14 @@ mod tests {
             }
             state.should_retry()
         };
-        // These are the texts of 0.2.0, which sends no codes.
-        let election =
-            Status::unavailable("no store node leads at the moment: try again in a second");
+        let election = Unavailable::Election.status("no store node leads");
         let dead = Status::from_error(Box::new(ConnectError("refused".into())));
         let no_quorum =
             Status::unavailable("1 of 3 store nodes answers, 2 are needed; missing: a, b");
         assert!(retries(&[&dead, &election, &no_quorum]));
         assert!(!retries(&[&dead, &no_quorum]));
         for blocker in [
-            Status::unavailable("whether this was done is not known: look before asking again"),
-            Status::unavailable("this store node stops (it was asked to): ask another one"),
+            Unavailable::OutcomeUnknown.status("the change may still be applied"),
             Status::permission_denied("role viewer may not do this"),
             Status::deadline_exceeded("no answer within 10 s"),
             Status::from_error(Box::new(io::Error::from(io::ErrorKind::ConnectionReset))),

@@ -1,8 +1,8 @@
 //! The store client, and what the commands and the HTTP API both do with it. Nothing here parses a command line.
 //!
-//! Start at [`StoreAccess`], which calls a cluster with failover between nodes. [`model`] has the resources that both
-//! show, and [`health`] assesses a cluster. Most other modules are operations that take several calls, such as planning
-//! a [`network`] change or importing [`hosts`].
+//! Start at [`StoreAccess`], which calls a cluster with failover between nodes. [`model`] and [`json`] define the
+//! resources that both show, and [`health`] assesses a cluster. Most other modules are operations that take several
+//! calls, such as planning a [`network`] change or importing [`hosts`].
 
 // The print macros panic on a broken pipe.
 #![cfg_attr(not(test), warn(clippy::print_stdout, clippy::print_stderr))]
@@ -16,13 +16,13 @@ pub mod find;
 mod first_start;
 pub mod health;
 pub mod hosts;
+pub mod json;
 pub mod lease;
 pub mod links;
 pub mod membership;
 pub mod model;
 pub mod network;
 mod pages;
-pub mod registration;
 mod renewal;
 mod retry;
 pub mod selectors;

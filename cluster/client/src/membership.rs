@@ -8,11 +8,22 @@ use std::collections::BTreeSet;
 use leasehold_common::exit::{ExitKind, Failure};
 use leasehold_model::network::add_frontend;
 use leasehold_proto::v1;
+use schemars::JsonSchema;
+use serde::Serialize;
 
 use crate::network::{as_file, fetch_version};
 use crate::{StoreAccess, retry_during_election};
 
-/// Adds a frontend. Returns whether anything changed, and the value for the `done` field.
+/// The outcome of adding or retiring a frontend.
+#[derive(Default, JsonSchema, Serialize)]
+pub struct FrontendChange {
+    pub changed: bool,
+    /// What is outstanding. Empty once the change is complete.
+    pub waits_for: String,
+    pub warnings: Vec<String>,
+}
+
+/// Adds a frontend. Returns whether anything changed, and the outcome in words.
 pub async fn add(
     access: &StoreAccess,
     name: &str,
@@ -40,8 +51,8 @@ pub async fn add(
 
     Ok(match (is_new, was_drained) {
         (true, _) => (true, "added"),
-        (false, true) => (true, "serves again"),
-        (false, false) => (false, "was added already"),
+        (false, true) => (true, "back in service"),
+        (false, false) => (false, "already added"),
     })
 }
 

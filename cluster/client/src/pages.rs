@@ -1,8 +1,7 @@
 //! Reads leases page by page, all at one revision.
 
-use leasehold_model::search::{Field, Identifiers, Needle};
 use leasehold_proto::v1;
-use tonic::{Code, Response};
+use tonic::Response;
 
 use super::access::StoreAccess;
 use super::error::AdminError;
@@ -27,34 +26,15 @@ impl Pages {
 
         let selection = request.selection.clone().unwrap_or_default();
         let page = self.access.call(async |mut store| {
-            // Use the streaming RPC for a single client, which has few leases and should not queue behind other
-            // listings, and for the first release, which has no paging.
             if selection.duid.is_empty() && selection.mac.is_empty() {
-                match store.page_leases(request.clone()).await {
-                    Err(status) if status.code() == Code::Unimplemented => {}
-                    answer => return answer,
-                }
+                return store.page_leases(request.clone()).await;
             }
 
-            // Release 0.2.0 ignores `mac`, so it is checked here too, before the limit.
-            let mac = (!selection.mac.is_empty()).then(|| Needle::only(Field::Mac, &selection.mac));
-            let limit = if mac.is_some() { 0 } else { selection.limit };
-            let mut stream = store
-                .list_leases(v1::ListLeasesRequest {
-                    limit,
-                    ..selection.clone()
-                })
-                .await?
-                .into_inner();
-
+            // A single client has few leases, and should not queue behind other listings.
+            let mut stream = store.list_leases(selection.clone()).await?.into_inner();
             let mut leases = Vec::new();
             while let Some(lease) = stream.message().await? {
-                if mac
-                    .as_ref()
-                    .is_none_or(|mac| mac.matches_exactly(&Identifiers::of_info(&lease)))
-                {
-                    leases.push(lease);
-                }
+                leases.push(lease);
             }
             Ok(Response::new(v1::PageLeasesAnswer {
                 total: leases.len() as u64,

@@ -51,10 +51,7 @@ pub struct UnservedClient {
 #[must_use]
 pub fn of_search(answer: &v1::SearchAnswer) -> (Vec<UnservedClient>, Option<String>) {
     let Some(found) = &answer.unserved else {
-        return (
-            Vec::new(),
-            Some("the store runs an older release".to_owned()),
-        );
+        return (Vec::new(), None);
     };
 
     let clients = found

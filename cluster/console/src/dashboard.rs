@@ -56,11 +56,6 @@ pub(crate) struct Rates {
 }
 
 impl Snapshot {
-    /// Identifies the cluster. Older releases report only the incarnation.
-    pub(crate) fn cluster(status: &v1::StatusAnswer) -> u64 {
-        status.cluster_id.max(status.incarnation.into())
-    }
-
     /// Polls the store, and reads the events that follow `cursor`.
     pub(crate) async fn fetch(
         access: &StoreAccess,
@@ -75,7 +70,7 @@ impl Snapshot {
             ..
         } = cluster;
 
-        let after = if Self::cluster(&status) == cursor.cluster {
+        let after = if status.cluster_id == cursor.cluster {
             cursor.newest
         } else {
             0
@@ -101,13 +96,13 @@ impl Snapshot {
 impl Dashboard {
     pub(crate) fn cursor(&self) -> EventCursor {
         EventCursor {
-            cluster: Snapshot::cluster(&self.snapshot.status),
+            cluster: self.snapshot.status.cluster_id,
             newest: self.events.front().map_or(0, |event| event.number),
         }
     }
 
     pub(crate) fn add(&mut self, mut snapshot: Snapshot) {
-        if Snapshot::cluster(&snapshot.status) != Snapshot::cluster(&self.snapshot.status) {
+        if snapshot.status.cluster_id != self.snapshot.status.cluster_id {
             *self = Self::default();
         }
 

@@ -72,6 +72,7 @@ fn hosts_are_added_imported_exported_and_removed() {
         .as_array()
         .unwrap()
         .iter()
+        .map(|item| &item["record"])
         .filter(|r| r["call"] == "Admin/PutHosts")
         .collect();
     assert_eq!(
@@ -187,7 +188,7 @@ fn hosts_are_added_imported_exported_and_removed() {
         "{refused}"
     );
     assert_eq!(
-        data("hosts --waiting --address 2001:db8::a", 0)["waits"][0]["waits_for"][0]["who"],
+        data("hosts --waiting --address 2001:db8::a", 0)["waits"][0]["obstacles"][0]["who"],
         "fe-a"
     );
 }

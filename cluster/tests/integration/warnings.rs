@@ -89,7 +89,7 @@ fn warns_about_missing_crl_and_suspicious_network_settings() {
     // Logs must use names, not internal IDs or requirement codes.
     let nodes: serde_json::Value =
         serde_json::from_slice(&admin(&["--output", "json", "nodes"]).0).unwrap();
-    let number = nodes[0]["raft_id"].as_u64().unwrap().to_string();
+    let number = nodes[0]["raft_id"].as_str().unwrap().to_owned();
     for name in ["store-1", "fe-a"] {
         let log = fs::read_to_string(cluster.layout().log_file(name)).unwrap();
         for id in [

@@ -2,11 +2,10 @@
 
 declare -A store_of=([a]=store-1 [b]=store-2 [c]=store-3) frontend_of=([a]=fe-a [b]=fe-b)
 # The admin command, run on machine a.
-admin=leasehold
 
-admin_output_matches() { on a "$admin --output json $1" | jq -e "$2"; }
+admin_output_matches() { on a "leasehold --output json $1" | jq -e "$2"; }
 all_nodes_answer() { admin_output_matches nodes 'length == 3 and all(.reachable)'; }
-both_frontends_serve() { on a "$admin status" | grep -w NORMAL; }
+both_frontends_serve() { on a "leasehold status" | grep -w NORMAL; }
 
 wait_until_healthy() {
     within 60 "all store nodes answer" all_nodes_answer
@@ -15,7 +14,7 @@ wait_until_healthy() {
 
 followers_then_leader() {
     local leader name
-    leader=$(on a "$admin --output json status" | jq -r .leader)
+    leader=$(on a "leasehold --output json status" | jq -r .leader)
     for name in a b c; do [ "${store_of[$name]}" = "$leader" ] || echo "$name"; done
     for name in a b c; do [ "${store_of[$name]}" != "$leader" ] || echo "$name"; done
 }

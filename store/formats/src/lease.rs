@@ -51,6 +51,8 @@ pub struct ClientLease {
     pub client_last_contact: Option<String>,
     /// The frontend that last changed the lease.
     pub frontend: Option<String>,
+    /// The log index of the lease's last change.
+    pub version: Option<u64>,
     /// Whether the client accepts Reconfigure.
     pub reconfigure: bool,
     /// Whether the address is kept out of use, after a Decline or by an operator.
@@ -112,6 +114,7 @@ impl From<&v1::LeaseInfo> for ClientLease {
             // During a store outage, a frontend's estimate of cluster time runs ahead.
             client_last_contact: clock.text(lease.client_last_contact_ms.min(info.cluster_time_ms)),
             frontend: non_empty(info.frontend.clone()),
+            version: (lease.version > 0).then_some(lease.version),
             reconfigure: lease.reconfigure,
             in_quarantine,
             quarantine_until: if in_quarantine {

@@ -158,7 +158,7 @@ pub fn release(site: &mut ClientSite<'_>) -> Result<()> {
             );
         }
 
-        site.wait_recorded(&list, &["RELEASED", "PENDING-FREE", "FREE", "FREE-BACKUP"])?;
+        site.wait_recorded(&list, &["released", "pending_free", "free", "free_backup"])?;
         let results: Vec<_> = list
             .iter()
             .map(|index| {

@@ -57,7 +57,7 @@ pub fn decline(site: &mut ClientSite<'_>) -> Result<()> {
             .context("an address")?;
         duplicates.push((*index, address.address));
     }
-    site.wait_recorded(&supported, &["ACTIVE"])?;
+    site.wait_recorded(&supported, &["active"])?;
     let rival = site.lab.add_client(Place::Direct)?;
     for (index, address) in &duplicates {
         let subject = &mut site.subjects[*index];
@@ -139,7 +139,7 @@ fn check_declined(
     })?;
     site.subjects[index].held = others;
     site.wait_configured(index)?;
-    site.wait_recorded(&[index], &["ACTIVE"])?;
+    site.wait_recorded(&[index], &["active"])?;
     let name = duplicate.to_string();
     wait_until(
         &format!("{name} to be ABANDONED in the store"),
@@ -148,7 +148,7 @@ fn check_declined(
             let Ok(states) = site.cluster.lease_states() else {
                 return Ok(None);
             };
-            Ok((states.get(&name).map(String::as_str) == Some("ABANDONED")).then_some(()))
+            Ok((states.get(&name).map(String::as_str) == Some("abandoned")).then_some(()))
         },
     )?;
     let program = site.subjects[index].client.program();

@@ -37,7 +37,7 @@ pub fn obtain(site: &mut ClientSite<'_>, case: impl Fn(ClientMode) -> &'static s
     }
     check_leases(site)?;
     site.check_partner_answered(&results)?;
-    site.wait_recorded(&all, &["ACTIVE"])?;
+    site.wait_recorded(&all, &["active"])?;
     for mode in [ClientMode::Address, ClientMode::Prefix, ClientMode::Both] {
         let matching: Vec<_> = results
             .iter()

@@ -62,7 +62,7 @@ pub fn reconfigure(site: &mut ClientSite<'_>) -> Result<()> {
     for index in &all {
         site.wait_obtained(*index, started)?;
     }
-    site.wait_recorded(&all, &["ACTIVE"])?;
+    site.wait_recorded(&all, &["active"])?;
     let (supported, unsupported): (Vec<usize>, Vec<usize>) = all.into_iter().partition(|index| {
         site.subjects[*index]
             .client

@@ -71,7 +71,7 @@ pub fn through_relays(site: &mut ClientSite<'_>) -> Result<()> {
         )?;
     }
     let all: Vec<usize> = client_groups.iter().flatten().copied().collect();
-    site.wait_recorded(&all, &["ACTIVE"])?;
+    site.wait_recorded(&all, &["active"])?;
 
     site.kill_active()?;
     let since = site.now()?;
@@ -110,7 +110,7 @@ pub fn through_relays(site: &mut ClientSite<'_>) -> Result<()> {
         }
         site.wait_recorded(
             &supported,
-            &["RELEASED", "PENDING-FREE", "FREE", "FREE-BACKUP"],
+            &["released", "pending_free", "free", "free_backup"],
         )?;
         let released = |index: &usize| {
             site.traffic

@@ -37,8 +37,7 @@ impl Deployment<'_> {
                 let name = name_of(Node::Frontend(*side)).ok();
                 list.iter().any(|f| {
                     f["name"].as_str() == name.as_deref()
-                        && f["live"] == true
-                        && f["current"] == true
+                        && matches!(f["state"].as_str(), Some("up" | "link_down"))
                         && f["ranges_granted"].as_u64() > Some(0)
                 })
             };
@@ -282,6 +281,6 @@ fn column(listed: &Value, field: &str) -> Result<BTreeMap<String, String>> {
     };
     leases
         .iter()
-        .map(|lease| Ok((text(lease, "lease")?, text(lease, field)?)))
+        .map(|lease| Ok((text(lease, "address")?, text(lease, field)?)))
         .collect()
 }

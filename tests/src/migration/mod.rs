@@ -148,10 +148,8 @@ pub fn round_trip(lab: &Lab, database: Option<&database::Database<'_>>) -> Resul
         Duration::from_secs(120),
         || {
             let status = cluster.admin(&["status"])?;
-            let active: u64 = [&status["leases"]["ACTIVE"], &status["fixed_leases"]]
-                .iter()
-                .filter_map(|n| n.as_u64())
-                .sum();
+            let fixed = status["fixed_leases"].as_u64().unwrap_or(0);
+            let active = crate::cluster::active_count(&status).unwrap_or(0) + fixed;
             let all_reported = active >= 2 * (client_count() as u64 + 200);
             Ok(all_reported.then_some(()))
         },

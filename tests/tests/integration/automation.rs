@@ -133,7 +133,7 @@ fn taking_leases_is_refused_until_it_is_allowed() {
     run(&cluster, 5, "network apply -", &restricted);
 
     let lease = &admin_json(&cluster, &["leases", "--pool", "addresses"])[0];
-    let [address, duid] = ["lease", "duid"].map(|key| lease[key].as_str().unwrap());
+    let [address, duid] = ["address", "duid"].map(|key| lease[key].as_str().unwrap());
     let reserved =
         |duid| format!("{NETWORK}[[host]]\nname = 'a'\nduid = '{duid}'\naddresses = ['{address}']");
     run(

@@ -111,7 +111,7 @@ fn commands_use_the_context_and_overrides_prompt_first() {
     );
 
     obtain_leases(&mut cluster, 3, 7);
-    let address = admin_json(&cluster, &["leases"])[0]["lease"]
+    let address = admin_json(&cluster, &["leases"])[0]["address"]
         .as_str()
         .unwrap()
         .to_owned();
@@ -123,7 +123,7 @@ fn commands_use_the_context_and_overrides_prompt_first() {
     for (answer, code) in [("\n", 1), ("y\n", 0)] {
         assert_eq!(
             admin_json(&cluster, &["lease", &address])["state"],
-            "ACTIVE"
+            "active"
         );
         let mut terminal = Terminal::run(&mut leasehold(home, &free), 200, 40);
         assert_contains(
@@ -140,7 +140,7 @@ fn commands_use_the_context_and_overrides_prompt_first() {
     }
     assert_ne!(
         admin_json(&cluster, &["lease", &address])["state"],
-        "ACTIVE"
+        "active"
     );
     assert_contains(&run(0, "frontend undrain fe-a"), "Using context site-a.");
 
@@ -168,7 +168,7 @@ fn lists_are_filtered_in_every_format_and_fit_the_terminal() {
         ("frontends", "name!=fe-a", "fe-b", "fe-a"),
         ("ranges", "pool=prefixes", "prefixes", "addresses"),
         ("events", "subject=pair", "pair", "store-1"),
-        ("leases", "state!=active", "", "ACTIVE"),
+        ("leases", "state!=active", "", "2001:db8:"),
         ("hosts", "name=printer", "printer", "scanner"),
         ("hosts --limit 1", "name=scanner", "scanner", "printer"),
         ("nodes", "reachable=yes", "store-1", "store-2"),
@@ -181,17 +181,17 @@ fn lists_are_filtered_in_every_format_and_fit_the_terminal() {
             );
         }
     }
-    let last = admin_json(&cluster, &["leases"])[2]["lease"]
+    let last = admin_json(&cluster, &["leases"])[2]["address"]
         .as_str()
         .unwrap()
         .to_owned();
     assert_contains(
-        &run(0, &format!("leases --limit 1 --filter lease={last}")),
+        &run(0, &format!("leases --limit 1 --filter address={last}")),
         &last,
     );
     let error = run(2, "pools --filter label=x");
     assert!(
-        error.contains("unknown field `label`") && error.contains(" pool, relationship, "),
+        error.contains("unknown field `label`") && error.contains(" name, relationship, "),
         "{error}"
     );
     for option in ["--filter name=x", "--watch"] {

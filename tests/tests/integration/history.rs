@@ -78,8 +78,14 @@ fn every_node_has_every_change_after_crashes_and_after_one_was_replaced() {
     let [assignment] = &response["holdings"].as_array().unwrap()[..] else {
         panic!("{response}")
     };
-    let fields =
-        ["duid", "end", "link", "pool", "relay"].map(|field| assignment[field].as_str().unwrap());
+    let fields = [
+        "/holder/duid",
+        "/end",
+        "/holder/link",
+        "/holder/pool",
+        "/holder/path/relay",
+    ]
+    .map(|field| assignment.pointer(field).and_then(Value::as_str).unwrap());
     assert_eq!(fields, [&duid, "ended", "lan", "addresses", "::1"]);
     assert_eq!(response["missing"], Value::Array(Vec::new()));
     assert_eq!(
@@ -87,7 +93,10 @@ fn every_node_has_every_change_after_crashes_and_after_one_was_replaced() {
         response["holdings"]
     );
     let found = admin_json(&cluster, &["find", &duid.to_uppercase()]);
-    assert_eq!(found["history"], response["holdings"]);
+    assert_eq!(found["history"].as_array().unwrap().len(), 1);
+    for field in ["from", "until", "end", "resource"] {
+        assert_eq!(found["history"][0][field], assignment[field], "{field}");
+    }
     let lease = &found["leases"][0];
     assert_eq!(
         ["matched_by", "relay"].map(|field| lease[field].as_str().unwrap()),

@@ -117,7 +117,7 @@ fn the_history_shows_each_router_of_a_line_and_kea_gets_the_line_back() {
                 .as_array()
                 .unwrap()
                 .iter()
-                .map(|one| one["duid"].as_str()),
+                .map(|one| one["holder"]["duid"].as_str()),
         );
         if duids.len() == 2 {
             Ok(())

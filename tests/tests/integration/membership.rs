@@ -227,18 +227,18 @@ fn a_frontend_is_added_and_the_first_one_retired() {
             "there is no frontend `fe-x`",
         );
         assert_eq!(
-            site.admin_json(&["frontend", "add", "fe-b"])["done"],
-            "added"
+            site.admin_json(&["frontend", "add", "fe-b"])["changed"],
+            true
         );
         assert_eq!(
-            site.admin_json(&["frontend", "add", "fe-b"])["done"],
-            "was added already"
+            site.admin_json(&["frontend", "add", "fe-b"])["changed"],
+            false
         );
         site.admin_json(&["frontend", "drain", "fe-b"]);
         site.admin_json(&["frontend", "add", "fe-b", "--if-missing"]);
         assert_eq!(
-            site.admin_json(&["frontend", "add", "fe-b"])["done"],
-            "serves again"
+            site.admin_json(&["frontend", "add", "fe-b"])["changed"],
+            true
         );
         site.expect_refusal(
             &["frontend", "add", "fe-c", "--relationship", "main"],
@@ -251,8 +251,8 @@ fn a_frontend_is_added_and_the_first_one_retired() {
         site.write_second_frontend();
         site.start("fe-b", &[]);
         site.wait_serving("fe-b");
-        assert_eq!(site.admin_json(&retire)["done"], "retired");
-        assert_eq!(site.admin_json(&retire)["done"], "was retired already");
+        assert_eq!(site.admin_json(&retire)["changed"], true);
+        assert_eq!(site.admin_json(&retire)["changed"], false);
         let first = &site.list(&["frontends"])[0];
         assert!(
             first["ranges_granted"] == 0 && first["ranges_closed"] == 0,

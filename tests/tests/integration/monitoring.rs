@@ -27,7 +27,7 @@ fn wait_for_sample(cluster: &mut LocalCluster, address: SocketAddr, sample: &str
     });
 }
 
-/// Checks that a process still serves each metric of earlier releases, with its type and labels.
+/// Checks that a process still serves each metric of the previous release, with its type and labels.
 fn expect_released_metrics(process: &str, page: &str) {
     for file in released_files("metrics.tsv") {
         let table = std::fs::read_to_string(file).unwrap();

@@ -3,12 +3,14 @@
 //! The `released` directory holds these files and each version's output for them.
 
 mod openapi;
+mod recorded;
 
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use leasehold_load::local::{LocalCluster, free_address};
+use leasehold_proto::types::ClusterId;
 use leasehold_tests::cluster::{active_leases, binary, lay_out};
 use leasehold_tests::released::{expect_fields, strip_volatile};
 use serde_json::Value;
@@ -74,15 +76,23 @@ fn parse_gzip(file: &Path) -> Value {
     parse(&run(Command::new("gzip").arg("-dc").arg(file)))
 }
 
-/// The output recorded when the files were created.
+/// The output recorded when the files were created, with each value where this version has it.
 fn expected(version: &Path, name: &str) -> Value {
-    parse_gzip(&version.join(format!("expected/{name}.json.gz")))
+    let printed = parse_gzip(&version.join(format!("expected/{name}.json.gz")));
+    recorded::translate(name, printed)
+}
+
+/// The output of a command, with the stored facts that only the gRPC API has.
+fn current(cluster: &mut LocalCluster, name: &str, command: &str) -> Value {
+    let output = admin(cluster, &command.split(' ').collect::<Vec<_>>());
+    assert!(output.status.success(), "{command}: {output:?}");
+    recorded::complete(cluster, name, parse(&output.stdout))
 }
 
 /// Appends to `lost` everything in `old` that is missing or different in `new`.
 fn compare(path: &str, old: &Value, new: &Value, lost: &mut Vec<String>) {
     match (old, new) {
-        (Value::Object(old), Value::Object(new)) => {
+        (Value::Object(old), Value::Object(_) | Value::Null) => {
             for (key, value) in old {
                 compare(
                     &format!("{path}.{key}"),
@@ -114,7 +124,7 @@ fn assert_preserved(path: &str, old: &Value, new: &Value) {
     assert!(lost.is_empty(), "{}", lost.join("\n"));
 }
 
-fn unpack(archive: &Path, dir: &Path) {
+pub(crate) fn unpack(archive: &Path, dir: &Path) {
     run(Command::new("tar")
         .arg("-xzf")
         .arg(archive)
@@ -123,7 +133,7 @@ fn unpack(archive: &Path, dir: &Path) {
 }
 
 /// Starts three store nodes on a release's data.
-fn open(version: &Path) -> (LocalCluster, tempfile::TempDir) {
+pub(crate) fn open(version: &Path) -> (LocalCluster, tempfile::TempDir) {
     if version.join("expected/lookups.json.gz").exists() {
         open_with(version, lookup_tables)
     } else {
@@ -174,6 +184,10 @@ fn open_with(
     (cluster, dir)
 }
 
+fn cluster_id(cluster: &mut LocalCluster) -> String {
+    ClusterId(cluster.status().unwrap().cluster_id).to_string()
+}
+
 /// The ID of the cluster that an export is from.
 fn id_in(cluster: &LocalCluster, file: &Path) -> String {
     let checked = admin_json(cluster, &["backup", "--check", file.to_str().unwrap()]);
@@ -193,11 +207,11 @@ fn persistent_fields(command: &str, printed: &Value) -> Value {
             "/name /epoch /current /closed /proven_gone /applied_sequence /ranges_granted /ranges_closed"
         }
         "names" => {
-            "/name /address /duid /ttl_secs /removing /forward/zone /forward/state /reverse/zone /reverse/state"
+            "/fqdn /address /duid /ttl_secs /removing /forward/zone /forward/state /reverse/zone /reverse/state"
         }
         // The end of a current lease is in cluster time, which did not advance while the nodes were down.
         "find" => {
-            "/leases /registrations /hosts /more /history/0/lease /history/0/duid /history/0/from"
+            "/leases /registrations /hosts /more /history/0/address /history/0/duid /history/0/from"
         }
         "hooks" => {
             "/name /events /links /pools /pending /delivered /dropped /queue_bytes /queue_limit_bytes"
@@ -227,17 +241,8 @@ fn data_dirs_of_released_versions_open_without_loss() {
             .lines()
         {
             let (name, command) = line.split_once(".json.gz\t").unwrap();
-            let output = admin(&cluster, &command.split(' ').collect::<Vec<_>>());
-            assert!(output.status.success(), "{command}: {output:?}");
-            let mut old = expected(&version, name);
-            let mut new = parse(&output.stdout);
-            if name == "frontends" && version.ends_with("3917354c") {
-                // Each frontend committed one more batch between this listing and the kill.
-                for session in old.as_array_mut().unwrap() {
-                    session["applied_sequence"] =
-                        (session["applied_sequence"].as_u64().unwrap() + 1).into();
-                }
-            }
+            let old = expected(&version, name);
+            let mut new = current(&mut cluster, name, command);
             if ["events", "audit", "samples"].contains(&name) {
                 // These have grown since.
                 new.as_array_mut()
@@ -250,10 +255,9 @@ fn data_dirs_of_released_versions_open_without_loss() {
                 &persistent_fields(name, &old),
                 &persistent_fields(name, &new),
             );
-            expect_fields(&path, &old, &new);
         }
         assert_eq!(
-            admin_json(&cluster, &["status"])["cluster_id"],
+            cluster_id(&mut cluster),
             id_in(&cluster, &version.join("cluster.export"))
         );
         cluster.check_alive().unwrap();
@@ -387,7 +391,6 @@ fn hosts_after_restore(version: &Path) -> Value {
         let is_unclaimed = host["name"] == "dave" || host["name"] == "flat-8";
         if is_unclaimed && host["state"] == "in_effect" {
             host["state"] = "waiting".into();
-            host["resource"]["state"] = "waiting".into();
         }
     }
     hosts
@@ -415,22 +418,19 @@ fn exports_and_backups_of_released_versions_are_restored() {
                 &format!("\"incarnation\":{incarnation},"),
             )
         });
-        assert_ne!(
-            admin_json(&cluster, &["status"])["cluster_id"],
-            id_in(&cluster, &file)
-        );
+        assert_ne!(cluster_id(&mut cluster), id_in(&cluster, &file));
 
         let old = expected(&version, "leases");
-        let new = admin_json(&cluster, &["leases"]);
+        let new = current(&mut cluster, "leases", "leases");
         let held = |leases: &Value| -> Vec<Value> {
             let leases = leases
                 .as_array()
                 .unwrap()
                 .iter()
-                .filter(|lease| lease["state"] == "ACTIVE");
+                .filter(|lease| lease["state"] == "active");
             // An export has no sessions, so it does not record which frontend assigned a lease.
             let keys = [
-                "lease",
+                "address",
                 "link",
                 "pool",
                 "duid",

@@ -50,7 +50,7 @@ fn every_resource_is_listed_and_shown_with_the_filters_of_its_route() {
 
     // Those without a key have no rows here.
     for (plural, key) in [
-        ("leases", Some("lease")),
+        ("leases", Some("address")),
         ("hosts", Some("name")),
         ("links", Some("name")),
         ("pools", Some("name")),

@@ -25,7 +25,7 @@ pub(super) fn install_signer(dir: &Path, guard: &ReadinessArgs) -> Result<String
             .await
     });
     let nodes = runtime.block_on(list)?.nodes;
-    guard.require(&ca.subject, Requirement::Signer, Vec::new())?;
+    guard.require(&ca.subject, Requirement::Trust, Vec::new())?;
 
     let request = v1::InstallSignerRequest {
         signer: ca.signer()?,

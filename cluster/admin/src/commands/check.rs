@@ -14,12 +14,10 @@ pub(super) async fn run(global: &GlobalOptions, access: &StoreAccess) -> Result<
     let (actions, information): (Vec<_>, Vec<_>) =
         findings.iter().partition(|found| found.needs_action());
 
-    let sentences = Vec::from_iter(actions.iter().flat_map(|found| &found.details));
     let texts = |findings: &[&Finding]| Vec::from_iter(findings.iter().map(|found| found.text()));
-    let text = global.render(
-        &json!({ "findings": sentences, "health": findings }),
-        |_| health::sections(&texts(&information), &texts(&actions), "no problems found"),
-    )?;
+    let text = global.render(&json!({ "health": findings }), |_| {
+        health::sections(&texts(&information), &texts(&actions), "no problems found")
+    })?;
     if actions.is_empty() {
         return Ok(text);
     }

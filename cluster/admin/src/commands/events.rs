@@ -5,12 +5,11 @@ use leasehold_common::exit::Failure;
 use leasehold_common::table::{table, text};
 use leasehold_proto::event::event_label;
 use leasehold_proto::v1;
-use leasehold_store_formats::history::format_timestamp;
 
 use crate::datetime;
 use crate::hints::hint_if;
 use crate::options::GlobalOptions;
-use crate::view::{JsonRecord, ago};
+use crate::view::ago;
 
 pub(super) async fn run(
     global: &GlobalOptions,
@@ -43,27 +42,7 @@ pub(super) async fn run(
         hint_if(inclusive.events.is_empty(), Some(hint));
     }
 
-    let record = |event: &_| record(event, now_ms);
-    global.render_list(events, record, |events| format_table(events, now_ms))
-}
-
-pub fn record(info: &v1::EventInfo, now_ms: u64) -> JsonRecord {
-    let time = if info.unix_ms > 0 {
-        format_timestamp(info.unix_ms)
-    } else {
-        None
-    };
-    JsonRecord(vec![
-        ("number", info.number.into()),
-        ("at_ms", info.at_ms.into()),
-        ("ago_ms", now_ms.saturating_sub(info.at_ms).into()),
-        ("subject", info.subject.as_str().into()),
-        ("what", info.what.as_str().into()),
-        ("label", event_label(&info.what).into()),
-        ("reason", info.reason.as_str().into()),
-        ("time", time.into()),
-        ("alarm", info.alarm.into()),
-    ])
+    global.render_messages(events, |events| format_table(events, now_ms))
 }
 
 fn format_table(events: &[v1::EventInfo], now_ms: u64) -> String {

@@ -6,8 +6,10 @@ use std::net::Ipv6Addr;
 use std::time::Duration;
 
 use clap::Subcommand;
+use leasehold_client::json::{Timed, Wire};
+use leasehold_client::model::count;
 use leasehold_client::selectors::parse_duid;
-use leasehold_client::view::{non_empty, prefix_text};
+use leasehold_client::view::prefix_text;
 use leasehold_client::{AdminError, Chunk, StoreAccess, Watcher};
 use leasehold_common::bytes::hex;
 use leasehold_common::exit::{ExitKind, Failure};
@@ -20,14 +22,13 @@ use leasehold_proto::v1::lease_selection::By;
 use leasehold_proto::v1::watch_leases_request::From;
 use leasehold_proto_grpc::feed::FeedError;
 use leasehold_store_formats::history::format_timestamp;
-use leasehold_store_formats::lease::ClientLease;
+use leasehold_store_formats::wall_clock::WallClock;
 use serde::Serialize;
 use serde_json::json;
 
-use super::{events, pools};
 use crate::datetime;
 use crate::options::GlobalOptions;
-use crate::view::JsonRecord;
+use crate::view::lease_counts;
 
 const RETRY_DELAY: Duration = Duration::from_millis(250);
 
@@ -177,7 +178,7 @@ async fn events(
                 "{number}  {}  {subject}  {what}  {reason}",
                 datetime::text(event.unix_ms)
             );
-            print(global, &events::record(event, chunk.cluster_time_ms), &line)?;
+            print(global, &Wire(event.clone()), &line)?;
         }
     }
 }
@@ -208,28 +209,17 @@ async fn pools(global: &GlobalOptions, access: &StoreAccess) -> Result<String, F
 
         // Remember each pool, and print only those that have changed.
         pools.retain(|pool| known.insert(pool.id, pool.clone()).as_ref() != Some(pool));
-        for pool in pools::views(&v1::ListPoolsAnswer {
-            pools,
-            cluster_time_ms,
-        }) {
-            let leases: String = pool
-                .leases
-                .iter()
-                .map(|(state, count)| format!(", {count} {state}"))
-                .collect();
-            let line = format!(
-                "{}  {} granted, {} closed, {} not granted{leases}",
-                pool.pool, pool.granted, pool.closed, pool.free
-            );
-            print(global, &pool, &line)?;
+        let clock = WallClock::of_response(&[], cluster_time_ms, 0);
+        for pool in &pools {
+            let record = Timed {
+                message: pool,
+                clock: &clock,
+            };
+            print(global, &record, &pool_line(pool))?;
         }
 
         for pool in removed.iter().filter_map(|id| known.remove(id)) {
-            let record = JsonRecord(vec![
-                ("pool", pool.name.as_str().into()),
-                ("id", pool.id.into()),
-                ("removed", true.into()),
-            ]);
+            let record = json!({ "name": pool.name, "id": pool.id, "removed": true });
             // Not filtered, because the record has few of the filterable fields.
             output::print(
                 global
@@ -238,6 +228,20 @@ async fn pools(global: &GlobalOptions, access: &StoreAccess) -> Result<String, F
             )?;
         }
     }
+}
+
+fn pool_line(pool: &v1::PoolInfo) -> String {
+    let mut line = format!(
+        "{}  {} granted, {} closed, {} not granted",
+        pool.name,
+        count(&pool.granted),
+        count(&pool.closed),
+        count(&pool.free)
+    );
+    if pool.leases.iter().any(|entry| entry.count > 0) {
+        line += &format!(", {}", lease_counts(&pool.leases));
+    }
+    line
 }
 
 async fn leases(
@@ -287,39 +291,9 @@ fn print_lease(
         lease.link
     );
 
-    let record = JsonRecord(vec![
-        (
-            "revision",
-            format!("{}.{}", revision.incarnation, revision.index).into(),
-        ),
-        ("time", format_timestamp(chunk.unix_ms).into()),
-        ("lease", prefix.into()),
-        ("ended", lease.ended.into()),
-        ("link", lease.link.as_str().into()),
-        ("duid", duid.into()),
-        (
-            "ia",
-            if lease.kind() == v1::IaKind::Pd {
-                "pd"
-            } else {
-                "na"
-            }
-            .into(),
-        ),
-        ("iaid", lease.iaid.into()),
-        ("valid_left_secs", valid_secs.into()),
-        (
-            "fqdn",
-            lease
-                .name
-                .as_ref()
-                .and_then(|name| non_empty(&name.fqdn))
-                .into(),
-        ),
-        (
-            "resource",
-            json!(lease.info.as_deref().map(ClientLease::from)),
-        ),
-    ]);
+    // Each line stands alone, so it repeats the position of its chunk.
+    let mut record = json!(Wire(lease.clone()));
+    record["revision"] = format!("{}.{}", revision.incarnation, revision.index).into();
+    record["time"] = format_timestamp(chunk.unix_ms).into();
     print(global, &record, &line)
 }

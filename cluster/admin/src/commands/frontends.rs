@@ -3,13 +3,12 @@
 use clap::Args;
 use comfy_table::Table;
 use leasehold_client::StoreAccess;
-use leasehold_client::model::{Frontend, FrontendState};
+use leasehold_client::model::FrontendState;
 use leasehold_common::exit::Failure;
 use leasehold_common::format::Output;
 use leasehold_common::table::{dash_if_empty, table, yes_no};
 use leasehold_proto::time::format_millis;
 use leasehold_proto::v1;
-use serde_json::{Value, json};
 
 use super::frontend::{self, FrontendAction};
 use crate::options::GlobalOptions;
@@ -46,22 +45,9 @@ pub(super) async fn run(
         .call(async |mut store| store.list_frontends(request).await)
         .await?;
 
-    global.render_list(&response.frontends, record, |frontends| {
+    global.render_messages(&response.frontends, |frontends| {
         global.layout(&rows(frontends, global.wide), BRIEF_COLUMNS)
     })
-}
-
-/// The resource, and the details of the session.
-fn record(info: &v1::FrontendInfo) -> Value {
-    let mut record = json!(info);
-    for (name, value) in json!(Frontend::from(info))
-        .as_object()
-        .into_iter()
-        .flatten()
-    {
-        record[name] = value.clone();
-    }
-    record
 }
 
 pub(crate) fn rows(sessions: &[v1::FrontendInfo], wide: bool) -> Table {

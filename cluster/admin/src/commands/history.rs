@@ -4,18 +4,16 @@ use std::net::Ipv6Addr;
 
 use clap::{ArgGroup, Args};
 use leasehold_client::StoreAccess;
+use leasehold_client::json::Wire;
 use leasehold_client::selectors::{LinkLayer, parse_duid, parse_lease, parse_mac};
 use leasehold_common::exit::Failure;
 use leasehold_common::format::Output;
 use leasehold_common::output;
 use leasehold_common::table::{dash_if_empty, table, text};
-use leasehold_model::search::Identifiers;
 use leasehold_proto::types::Duid;
 use leasehold_proto::v1::find_holdings_request::Of;
 use leasehold_proto::v1::{self, TimeSpan};
-use leasehold_store_formats::history::{ChangeView, ClientView, format_timestamp};
-use leasehold_store_formats::lease::{ClientLease, mac_text};
-use serde::Serialize;
+use leasehold_store_formats::history::{ChangeView, ClientView};
 
 use crate::datetime;
 use crate::hints::duid_hint;
@@ -96,80 +94,20 @@ impl HistoryArguments {
     }
 }
 
-/// The JSON output. Field names are stable.
-#[derive(Serialize)]
-struct AssignmentsView {
-    holdings: Vec<AssignmentView>,
-    more: bool,
-    missing: Vec<SpanView>,
-    node: String,
-    outages: Vec<SpanView>,
-    recorded_from: Option<String>,
-}
-
-#[derive(Serialize)]
-pub(super) struct AssignmentView {
-    #[serde(flatten)]
-    span: SpanView,
-    end: String,
-    #[serde(flatten)]
-    holder: ClientView,
-    mac: Option<String>,
-    resource: Option<ClientLease>,
-    #[serde(skip)]
-    unix_ms: [u64; 2],
-}
-
-impl AssignmentView {
-    pub(super) fn new(assignment: &v1::Holding) -> Self {
-        let holder = assignment.holder.clone().unwrap_or_default();
-        Self {
-            span: SpanView::new(assignment.from_unix_ms, assignment.until_unix_ms),
-            end: assignment.end.clone(),
-            holder: ClientView::from(&holder),
-            mac: mac_text(&Identifiers::of_holder(&holder)),
-            resource: ClientLease::of_assignment(assignment),
-            unix_ms: [assignment.from_unix_ms, assignment.until_unix_ms],
-        }
-    }
-}
-
-pub(super) fn format_table(views: &[AssignmentView]) -> String {
+pub(super) fn format_table(assignments: &[v1::Holding]) -> String {
     let mut rows = table([
         "from", "until", "end", "lease", "ia", "duid", "link", "relay", "port",
     ]);
-    for view in views {
-        let times = view.unix_ms.map(datetime::text);
-        rows.add_row(
-            times
-                .into_iter()
-                .chain([view.end.clone()])
-                .chain(cells(&view.holder)),
-        );
+    for assignment in assignments {
+        let holder = ClientView::from(&assignment.holder.clone().unwrap_or_default());
+        let period = [
+            datetime::text(assignment.from_unix_ms),
+            datetime::text(assignment.until_unix_ms),
+            assignment.end.clone(),
+        ];
+        rows.add_row(period.into_iter().chain(cells(&holder)));
     }
     text(&rows)
-}
-
-#[derive(Serialize)]
-struct ChangeRow {
-    #[serde(flatten)]
-    line: ChangeView,
-    resource: Option<ClientLease>,
-}
-
-#[derive(Serialize)]
-struct SpanView {
-    from: Option<String>,
-    until: Option<String>,
-}
-
-impl SpanView {
-    fn new(from_unix_ms: u64, until_unix_ms: u64) -> Self {
-        Self {
-            from: format_timestamp(from_unix_ms),
-            until: format_timestamp(until_unix_ms),
-        }
-    }
 }
 
 pub(super) async fn run(
@@ -193,7 +131,7 @@ pub(super) async fn run(
         during,
         of: Some(of),
     };
-    let response = access
+    let mut response = access
         .call(async |mut store| store.find_holdings(request.clone()).await)
         .await?;
 
@@ -223,24 +161,11 @@ pub(super) async fn run(
         );
     }
 
-    let holdings = global
+    let kept = global
         .filter
-        .apply(response.holdings.iter().map(AssignmentView::new))?;
-    let views = |spans: &[TimeSpan]| {
-        spans
-            .iter()
-            .map(|s| SpanView::new(s.from_unix_ms, s.until_unix_ms))
-            .collect()
-    };
-    let view = AssignmentsView {
-        holdings,
-        more: response.more,
-        missing: views(&response.missing),
-        outages: views(&response.outages),
-        recorded_from: format_timestamp(response.recorded_from_unix_ms),
-        node: response.node,
-    };
-    global.render(&view, |view| format_table(&view.holdings))
+        .apply(response.holdings.into_iter().map(Wire))?;
+    response.holdings = kept.into_iter().map(|Wire(holding)| holding).collect();
+    global.render(&Wire(response), |Wire(found)| format_table(&found.holdings))
 }
 
 /// Prints all changes in a period, chunk by chunk. JSON has one change per line, like the history file.
@@ -272,10 +197,7 @@ async fn changes(
         ]);
         let mut lines = Vec::new();
         for change in &chunk.changes {
-            let shown = ChangeRow {
-                line: change.into(),
-                resource: ClientLease::of_change(change),
-            };
+            let shown = ChangeView::from(change);
             if !global.filter.matches(&shown)? {
                 continue;
             }
@@ -283,12 +205,9 @@ async fn changes(
                 lines.push(global.output.render_item(&shown, |_| String::new())?);
             } else {
                 rows.add_row(
-                    [
-                        datetime::text(change.at_unix_ms),
-                        shown.line.change.to_owned(),
-                    ]
-                    .into_iter()
-                    .chain(cells(&shown.line.holder)),
+                    [datetime::text(change.at_unix_ms), shown.change.to_owned()]
+                        .into_iter()
+                        .chain(cells(&shown.holder)),
                 );
             }
         }

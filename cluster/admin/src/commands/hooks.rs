@@ -2,13 +2,12 @@
 
 use clap::{Args, Subcommand};
 use leasehold_client::StoreAccess;
-use leasehold_client::view::non_empty;
+use leasehold_client::json::Wire;
 use leasehold_common::exit::Failure;
 use leasehold_common::output::sanitize;
-use leasehold_common::table::{or_dash, table, text};
+use leasehold_common::table::{dash_if_empty, table, text};
 use leasehold_proto::time::format_millis;
 use leasehold_proto::v1;
-use serde::Serialize;
 
 use crate::options::GlobalOptions;
 
@@ -35,49 +34,7 @@ enum Action {
     },
 }
 
-/// The JSON form, whose field names are stable.
-#[derive(Debug, Serialize)]
-pub struct HookView {
-    name: String,
-    events: Vec<String>,
-    links: Vec<String>,
-    pools: Vec<String>,
-    pending: u64,
-    lag_secs: u64,
-    delivered: u64,
-    dropped: u64,
-    queue_bytes: u64,
-    queue_limit_bytes: u64,
-    problem: Option<String>,
-}
-
-impl HookView {
-    pub(super) fn new(hook: &v1::HookInfo) -> Self {
-        Self {
-            name: hook.name.clone(),
-            events: hook
-                .events()
-                .map(|kind| format!("{kind:?}").to_lowercase())
-                .collect(),
-            links: hook.links.clone(),
-            pools: hook.pools.clone(),
-            pending: hook.pending,
-            lag_secs: hook.lag_secs,
-            delivered: hook.delivered,
-            dropped: hook.dropped,
-            queue_bytes: hook.queue_bytes,
-            queue_limit_bytes: hook.queue_limit_bytes,
-            problem: non_empty(&hook.problem),
-        }
-    }
-}
-
-#[derive(Serialize)]
-struct Removed {
-    discarded: u64,
-}
-
-pub(super) fn format_table(views: &[HookView]) -> String {
+pub(super) fn format_table(hooks: &[v1::HookInfo]) -> String {
     let mut rows = table([
         "hook",
         "pending",
@@ -87,18 +44,18 @@ pub(super) fn format_table(views: &[HookView]) -> String {
         "dropped",
         "problem",
     ]);
-    for view in views {
+    for hook in hooks {
         rows.add_row([
-            sanitize(&view.name),
-            view.pending.to_string(),
-            format_millis(view.lag_secs.saturating_mul(1000)),
+            sanitize(&hook.name),
+            hook.pending.to_string(),
+            format_millis(hook.lag_secs.saturating_mul(1000)),
             format!(
                 "{}%",
-                view.queue_bytes.saturating_mul(100) / view.queue_limit_bytes.max(1)
+                hook.queue_bytes.saturating_mul(100) / hook.queue_limit_bytes.max(1)
             ),
-            view.delivered.to_string(),
-            view.dropped.to_string(),
-            sanitize(&or_dash(view.problem.as_ref())),
+            hook.delivered.to_string(),
+            hook.dropped.to_string(),
+            sanitize(&dash_if_empty(&hook.problem)),
         ]);
     }
     text(&rows)
@@ -111,13 +68,15 @@ pub(super) async fn run(
 ) -> Result<String, Failure> {
     if let Some(Action::Remove { hook }) = &command.action {
         let request = v1::RemoveHookRequest { name: hook.clone() };
-        let discarded = access
+        let removed = access
             .call(async |mut store| store.remove_hook(request.clone()).await)
-            .await?
-            .discarded;
-        let message =
-            |_: &Removed| format!("Removed hook {hook}. Pending events discarded: {discarded}");
-        return global.render(&Removed { discarded }, message);
+            .await?;
+        return global.render(&Wire(removed), |Wire(removed)| {
+            format!(
+                "Removed hook {hook}. Pending events discarded: {}",
+                removed.discarded
+            )
+        });
     }
 
     let request = v1::ListHooksRequest {
@@ -127,5 +86,5 @@ pub(super) async fn run(
         .call(async |mut store| store.list_hooks(request).await)
         .await?
         .hooks;
-    global.render_rows(hooks.iter().map(HookView::new), format_table)
+    global.render_messages(&hooks, format_table)
 }

@@ -9,8 +9,10 @@ use leasehold_common::output;
 use leasehold_common::progress::Counter;
 use leasehold_proto::types::Duid;
 use leasehold_proto::v1;
+use leasehold_store_formats::lease::ClientLease;
+use serde::{Serialize, Serializer};
 
-use super::lease::view::{self, LeaseRow};
+use super::lease::view;
 use crate::hints::{duid_hint, hint_if};
 use crate::options::GlobalOptions;
 
@@ -88,7 +90,7 @@ pub(super) async fn run(
     let is_streaming = global.output != Output::Table && global.watch.is_none();
     let mut pages = access.pages(&request);
     let progress = Counter::new("leases read");
-    let mut views = Vec::new();
+    let mut leases = Vec::new();
     let mut read = 0;
     let mut has_started = false;
     let mut remaining = if filter.limit == 0 {
@@ -101,37 +103,46 @@ pub(super) async fn run(
         && let Some(page) = pages.next().await?
     {
         read += page.leases.len() as u64;
-        let mut kept = global.filter.apply(
-            page.leases
-                .iter()
-                .filter(|info| request.selects(info))
-                .map(LeaseRow::new),
-        )?;
+        let mut kept = Vec::new();
+        for info in page.leases {
+            if global.filter.is_empty() || global.filter.matches(&ClientLease::from(&info))? {
+                kept.push(info);
+            }
+        }
         kept.truncate(remaining);
         remaining -= kept.len();
 
         // Rows are printed only once later rows are known to follow, because the last part must
         // close the JSON list.
-        if is_streaming && !views.is_empty() && !kept.is_empty() {
+        if is_streaming && !leases.is_empty() && !kept.is_empty() {
             let part = if has_started {
                 Part::Middle
             } else {
                 Part::First
             };
-            output::print(render_part(global.output, &views, part)?)?;
-            views.clear();
+            output::print(render_part(global.output, &leases, part)?)?;
+            leases.clear();
             has_started = true;
         } else if !has_started {
             progress.set(read);
         }
-        views.extend(kept);
+        leases.extend(kept);
     }
 
     if has_started {
-        return render_part(global.output, &views, Part::Last);
+        return render_part(global.output, &leases, Part::Last);
     }
-    hint_if(views.is_empty(), duid_hint(filter.duid.as_ref()));
-    global.render(&views, |views| view::format_table(views))
+    hint_if(leases.is_empty(), duid_hint(filter.duid.as_ref()));
+    global.render(&Resources(&leases), |_| view::format_table(&leases))
+}
+
+/// Converts each lease only while it is written, to save memory.
+struct Resources<'a>(&'a [v1::LeaseInfo]);
+
+impl Serialize for Resources<'_> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_seq(self.0.iter().map(ClientLease::from))
+    }
 }
 
 /// The position of some rows in a list that is printed in several parts.
@@ -143,8 +154,8 @@ enum Part {
 }
 
 /// Renders part of a longer list. YAML lists concatenate; JSON needs its brackets adjusted.
-fn render_part(output: Output, views: &[LeaseRow], part: Part) -> Result<String, Failure> {
-    let whole = output.render(&views, |_| String::new())?;
+fn render_part(output: Output, leases: &[v1::LeaseInfo], part: Part) -> Result<String, Failure> {
+    let whole = output.render(&Resources(leases), |_| String::new())?;
     let Some(rows) = whole
         .strip_prefix("[\n")
         .and_then(|rest| rest.strip_suffix("\n]"))

@@ -2,13 +2,13 @@
 
 use clap::{Args, Subcommand};
 use leasehold_client::StoreAccess;
+use leasehold_client::json::Wire;
 use leasehold_client::view::non_empty;
 use leasehold_common::bytes::hex;
 use leasehold_common::exit::Failure;
 use leasehold_common::output::sanitize;
 use leasehold_common::table::{or_dash, table, text};
 use leasehold_proto::v1::{self, LookupOutcome};
-use serde::Serialize;
 
 use crate::options::GlobalOptions;
 
@@ -53,88 +53,32 @@ struct ClientArgs {
     reconfigure: bool,
 }
 
-/// The JSON form, whose field names are stable.
-#[derive(Debug, Serialize)]
-pub struct LookupView {
-    name: String,
-    transport: String,
-    links: u64,
-    answers: u64,
-    answers_limit: u64,
-    pending: u64,
-    accepted: u64,
-    refused: u64,
-    unknown: u64,
-    invalid: u64,
-    failed: u64,
-    skipped: u64,
-    problem: Option<String>,
-    removals_held: u64,
-}
-
-impl LookupView {
-    pub(super) fn new(info: &v1::LookupInfo) -> Self {
-        Self {
-            name: info.name.clone(),
-            transport: info.transport.clone(),
-            links: info.links,
-            answers: info.answers,
-            answers_limit: info.answers_limit,
-            pending: info.pending,
-            accepted: info.accepted,
-            refused: info.refused,
-            unknown: info.unknown,
-            invalid: info.invalid,
-            failed: info.failed,
-            skipped: info.skipped,
-            removals_held: info.removals_held,
-            problem: non_empty(&info.problem),
-        }
-    }
-}
-
-pub(super) fn format_table(views: &[LookupView]) -> String {
+pub(super) fn format_table(lookups: &[v1::LookupInfo]) -> String {
     let mut rows = table([
         "lookup", "answers", "pending", "accepted", "refused", "unknown", "invalid", "failed",
         "problem",
     ]);
-    for view in views {
+    for lookup in lookups {
         let counts = [
-            view.answers,
-            view.pending,
-            view.accepted,
-            view.refused,
-            view.unknown,
-            view.invalid,
-            view.failed,
+            lookup.answers,
+            lookup.pending,
+            lookup.accepted,
+            lookup.refused,
+            lookup.unknown,
+            lookup.invalid,
+            lookup.failed,
         ];
-        let held =
-            (view.removals_held > 0).then(|| format!("removals held back: {}", view.removals_held));
+        let held = (lookup.removals_held > 0)
+            .then(|| format!("removals held back: {}", lookup.removals_held));
 
-        let mut cells = vec![sanitize(&view.name)];
+        let mut cells = vec![sanitize(&lookup.name)];
         cells.extend(counts.iter().map(ToString::to_string));
-        cells.push(sanitize(&or_dash(view.problem.as_ref().or(held.as_ref()))));
+        cells.push(sanitize(&or_dash(
+            non_empty(&lookup.problem).or(held).as_ref(),
+        )));
         rows.add_row(cells);
     }
     text(&rows)
-}
-
-/// The JSON form of a refresh or removal.
-#[derive(Serialize)]
-struct ClientView {
-    host: Option<String>,
-    link: String,
-    duid: String,
-    outcome: Option<String>,
-    changed: bool,
-    reconfigured: bool,
-    note: Option<String>,
-}
-
-/// The JSON form of a confirmation.
-#[derive(Serialize)]
-struct ConfirmView {
-    clients: u64,
 }
 
 async fn confirm(
@@ -149,10 +93,7 @@ async fn confirm(
         .call(async |mut store| store.confirm_lookup(request()).await)
         .await?;
 
-    let view = ConfirmView {
-        clients: response.clients,
-    };
-    global.render(&view, |view| match view.clients {
+    global.render(&Wire(response), |Wire(confirmed)| match confirmed.clients {
         0 => "No removals are being held back.".to_owned(),
         clients => {
             format!("Clients being looked up again: {clients}. The system's responses will apply.")
@@ -190,42 +131,34 @@ async fn run_action(
             .await?
     };
 
-    let outcome = response.outcome();
-    let view = ClientView {
-        host: non_empty(&response.host),
-        link: response.link,
-        duid: hex(&response.duid),
-        outcome: (outcome != LookupOutcome::Unspecified)
-            .then(|| format!("{outcome:?}").to_lowercase()),
-        changed: response.changed,
-        reconfigured: response.reconfigured,
-        note: non_empty(&response.note),
-    };
+    global.render(&Wire(response), |Wire(answer)| {
+        describe(answer, *reconfigure)
+    })
+}
 
-    let result = match outcome {
-        LookupOutcome::Accepted if view.changed => "the answer has changed",
+fn describe(answer: &v1::LookupClientAnswer, reconfigure: bool) -> String {
+    let result = match answer.outcome() {
+        LookupOutcome::Accepted if answer.changed => "the answer has changed",
         LookupOutcome::Accepted => "the answer is unchanged",
         LookupOutcome::Refused => "it is now refused",
         LookupOutcome::Unknown => "it is now unknown",
         _ => "it is looked up when it next sends a message, but not within 10 s of a refusal",
     };
-    let note = view
-        .note
-        .as_ref()
-        .map(|note| format!(" ({})", sanitize(note)))
-        .unwrap_or_default();
-    let next = match (view.reconfigured, reconfigure) {
+    let note = match answer.note.as_str() {
+        "" => String::new(),
+        note => format!(" ({})", sanitize(note)),
+    };
+    let next = match (answer.reconfigured, reconfigure) {
         (true, _) => " It is being asked to renew.",
         (false, true) => " It has no lease for which it accepts Reconfigure.",
         (false, false) => "",
     };
-    global.render(&view, |view| {
-        format!(
-            "Client {} on link {}: {result}{note}.{next}",
-            view.duid,
-            sanitize(&view.link)
-        )
-    })
+
+    format!(
+        "Client {} on link {}: {result}{note}.{next}",
+        hex(&answer.duid),
+        sanitize(&answer.link)
+    )
 }
 
 pub(super) async fn run(
@@ -244,5 +177,5 @@ pub(super) async fn run(
         .call(async |mut store| store.list_lookups(request).await)
         .await?
         .lookups;
-    global.render_rows(lookups.iter().map(LookupView::new), format_table)
+    global.render_messages(&lookups, format_table)
 }

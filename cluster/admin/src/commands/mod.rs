@@ -178,7 +178,7 @@ pub(crate) enum Action {
     ///
     /// `epoch`: the session number.
     ///
-    /// `up`: whether the session is sending heartbeats and can serve clients (`live` in JSON).
+    /// `up`: whether the session is sending heartbeats and can serve clients.
     ///
     /// `autonomy renewed`: when the store last extended the session's autonomy.
     ///

@@ -4,6 +4,7 @@ use std::net::Ipv6Addr;
 
 use clap::{Args, Subcommand};
 use leasehold_client::StoreAccess;
+use leasehold_client::view::address;
 use leasehold_common::bytes::hex;
 use leasehold_common::exit::Failure;
 use leasehold_common::output::{self, sanitize};
@@ -11,7 +12,7 @@ use leasehold_common::progress::Counter;
 use leasehold_common::table::{table, text};
 use leasehold_proto::v1::{self, UpdateState};
 use leasehold_store_core::machine::NAMES_PER_BATCH;
-use serde::Serialize;
+use serde_json::json;
 
 use crate::options::GlobalOptions;
 
@@ -47,89 +48,43 @@ enum Action {
     Forget,
 }
 
-/// The JSON form, whose field names are stable.
-#[derive(Serialize)]
-struct NameView {
-    name: String,
-    address: Option<Ipv6Addr>,
-    duid: String,
-    ttl_secs: u32,
-    removing: bool,
-    forward: Option<UpdateView>,
-    reverse: Option<UpdateView>,
-}
-
-#[derive(Serialize)]
-struct UpdateView {
-    zone: String,
-    state: &'static str,
-    problem: Option<String>,
-}
-
-#[derive(Serialize)]
-struct ChangeCount {
-    changed: u64,
-}
-
-fn view(row: &v1::NameRow) -> NameView {
-    let update = |update: &v1::ZoneUpdate| UpdateView {
-        zone: update.zone.clone(),
-        state: match update.state() {
-            UpdateState::Done => "done",
-            UpdateState::Taken => "taken",
-            UpdateState::Refused => "refused",
-            UpdateState::Waiting | UpdateState::Unspecified => "waiting",
-        },
-        problem: match (update.state(), row.claim()) {
-            (UpdateState::Taken, v1::NameClaim::Denied) => Some("reserved for a host".to_owned()),
-            _ => Some(update.problem.clone()).filter(|problem| !problem.is_empty()),
-        },
-    };
-
-    NameView {
-        name: row.fqdn.clone(),
-        address: <[u8; 16]>::try_from(&row.address[..])
-            .ok()
-            .map(Ipv6Addr::from),
-        duid: hex(&row.duid),
-        ttl_secs: row.ttl_secs,
-        removing: row.removing,
-        forward: row.forward.as_ref().map(update),
-        reverse: row.reverse.as_ref().map(update),
+fn state(update: Option<&v1::ZoneUpdate>) -> &'static str {
+    match update.map(v1::ZoneUpdate::state) {
+        None => "-",
+        Some(UpdateState::Done) => "done",
+        Some(UpdateState::Taken) => "taken",
+        Some(UpdateState::Refused) => "refused",
+        Some(UpdateState::Waiting | UpdateState::Unspecified) => "waiting",
     }
 }
 
-fn format_table(views: &[NameView]) -> String {
+fn problem(name: &v1::NameRow) -> &str {
+    for update in name.forward.iter().chain(&name.reverse) {
+        if update.state() == UpdateState::Taken && name.claim() == v1::NameClaim::Denied {
+            return "reserved for a host";
+        }
+        if !update.problem.is_empty() {
+            return &update.problem;
+        }
+    }
+    "-"
+}
+
+fn format_table(names: &[v1::NameRow]) -> String {
     let mut rows = table([
         "name", "address", "duid", "action", "AAAA", "PTR", "problem",
     ]);
-    for view in views {
-        let updates = [&view.forward, &view.reverse];
-        let [forward, reverse] = updates.map(|update| {
-            update
-                .as_ref()
-                .map_or("-", |update| update.state)
-                .to_owned()
-        });
-        let problem = updates
-            .into_iter()
-            .flatten()
-            .find_map(|update| update.problem.as_deref())
-            .unwrap_or("-");
-        let address = view
-            .address
-            .map(|address| address.to_string())
-            .unwrap_or_default();
-        let action = if view.removing { "remove" } else { "add" }.to_owned();
-
+    for name in names {
         rows.add_row([
-            sanitize(&view.name),
-            address,
-            view.duid.clone(),
-            action,
-            forward,
-            reverse,
-            sanitize(problem),
+            sanitize(&name.fqdn),
+            address(&name.address)
+                .map(|address| address.to_string())
+                .unwrap_or_default(),
+            hex(&name.duid),
+            if name.removing { "remove" } else { "add" }.to_owned(),
+            state(name.forward.as_ref()).to_owned(),
+            state(name.reverse.as_ref()).to_owned(),
+            sanitize(problem(name)),
         ]);
     }
     text(&rows)
@@ -178,7 +133,7 @@ pub(super) async fn run(
         )));
     }
     let Some(action) = &names.action else {
-        return global.render_rows(rows.iter().map(view), format_table);
+        return global.render_messages(&rows, format_table);
     };
 
     let forget = matches!(action, Action::Forget);
@@ -201,7 +156,7 @@ pub(super) async fn run(
     } else {
         "DNS names queued for update"
     };
-    global.render(&ChangeCount { changed }, |done| {
-        format!("{label}: {}", done.changed)
+    global.render(&json!({ "changed": changed }), |_| {
+        format!("{label}: {changed}")
     })
 }

@@ -5,7 +5,7 @@
 
 use clap::Subcommand;
 use comfy_table::Table;
-use leasehold_client::model::Node;
+use leasehold_client::json::Wire;
 use leasehold_client::{AdminError, Poller, StoreAccess, retry_during_election};
 use leasehold_common::exit::Failure;
 use leasehold_common::output;
@@ -14,13 +14,11 @@ use leasehold_config::address::peer_address;
 use leasehold_proto::v1;
 use leasehold_proto_grpc::forward::StoreChannel;
 use leasehold_proto_grpc::services::members_client::MembersClient;
-use serde::Serialize;
 use tonic::{Response, Status};
 
 use crate::confirm;
 use crate::hints::hint_if;
 use crate::options::GlobalOptions;
-use crate::view::done_label;
 
 const BRIEF_COLUMNS: usize = 5;
 
@@ -89,25 +87,6 @@ pub(crate) enum NodeAction {
     },
 }
 
-/// Earlier releases print the Raft ID as a number.
-#[derive(Serialize)]
-struct NodeRow {
-    #[serde(flatten)]
-    info: v1::StoreNodeInfo,
-    resource: Node,
-}
-
-/// The outcome of a change.
-#[derive(Debug, Serialize)]
-struct ChangeView {
-    node: String,
-    done: String,
-    /// False if no change was needed.
-    changed: bool,
-    nodes: Vec<v1::StoreNodeInfo>,
-    warnings: Vec<String>,
-}
-
 pub(super) async fn run(
     global: &GlobalOptions,
     configured: &StoreAccess,
@@ -121,62 +100,52 @@ pub(super) async fn run(
         .nodes;
     let access = &configured.with_nodes(before.iter().map(|node| node.address.clone()));
 
-    let (name, done, change) = match action {
+    let (outcome, mut change) = carry_out(access, action).await?;
+    if !matches!(action, NodeAction::Lead { .. }) && !configured.is_renewing() {
+        let unlisted = unlisted_warning(configured.addresses(), &change.nodes);
+        change.warnings.extend(unlisted);
+    }
+    for warning in &change.warnings {
+        output::eprint(format_args!("warning: {warning}"));
+    }
+
+    global.render(&Wire(change), |Wire(change)| {
+        let already = if change.changed {
+            ""
+        } else {
+            " (no change needed)"
+        };
+        let nodes = global.layout(&rows(&change.nodes), BRIEF_COLUMNS);
+        format!("{outcome}{already}\n{nodes}")
+    })
+}
+
+/// Returns the outcome in words too.
+async fn carry_out(
+    access: &StoreAccess,
+    action: &NodeAction,
+) -> Result<(String, v1::MemberChange), Failure> {
+    Ok(match action {
         NodeAction::Add {
             name,
             address,
             learner,
         } => {
-            let request = v1::AddMemberRequest {
-                name: name.clone(),
-                address: address.clone(),
-            };
-            let mut change = complete(access, async |mut store| {
-                store.add_member(request.clone()).await
-            })
-            .await?;
-
-            if !learner {
-                let promoted = promote(access, name).await.map_err(|failure| Failure {
-                    message: format!(
-                        "{failure}\n{name} is still a learner; run this command again or remove the \
-                         node"
-                    ),
-                    ..failure
-                })?;
-                change = v1::MemberChange {
-                    changed: change.changed || promoted.changed,
-                    ..promoted
-                };
-            }
-
+            let change = add(access, name, address, *learner).await?;
             let is_learner = change
                 .nodes
                 .iter()
                 .any(|node| node.name == *name && node.role == "learner");
-            let done = if is_learner { "is a learner" } else { "votes" };
-            (name, done.to_owned(), change)
+            let role = if is_learner { "learner" } else { "voter" };
+            (format!("{name} is a {role}"), change)
         }
-        NodeAction::Promote { name } => (name, "votes".to_owned(), promote(access, name).await?),
-        NodeAction::Remove { name, yes } => {
-            let request = |dry_run| v1::RemoveMemberRequest {
-                name: name.clone(),
-                dry_run,
-            };
-            let plan = check(access, async |mut store| {
-                store.remove_member(request(true)).await
-            })
-            .await?;
-            if plan.changed {
-                confirm::plan(&removal_plan(name, &plan.nodes), *yes)?;
-            }
-
-            let change = complete(access, async |mut store| {
-                store.remove_member(request(false)).await
-            })
-            .await?;
-            (name, "is removed".to_owned(), change)
+        NodeAction::Promote { name } => {
+            (format!("{name} is a voter"), promote(access, name).await?)
         }
+        NodeAction::Remove { name, yes } => (
+            format!("{name} is removed"),
+            remove(access, name, *yes).await?,
+        ),
         NodeAction::Replace {
             name,
             address,
@@ -184,31 +153,9 @@ pub(super) async fn run(
             yes,
         } => {
             let new_name = with.as_ref().unwrap_or(name);
-            let request = |dry_run| v1::ReplaceMemberRequest {
-                name: name.clone(),
-                new_name: new_name.clone(),
-                address: address.clone(),
-                dry_run,
-            };
-            let planned = check(access, async |mut store| {
-                store.replace_member(request(true)).await
-            })
-            .await?;
-            if planned.changed {
-                let plan = format!(
-                    "{new_name} at {address} will receive a copy of the data and replace {name}. The old \
-                     data directory of {name} cannot be reused."
-                );
-                confirm::plan(&plan, *yes)?;
-            }
-
-            let change = complete(access, async |mut store| {
-                store.replace_member(request(false)).await
-            })
-            .await?;
+            let change = replace(access, name, new_name, address, *yes).await?;
             (
-                name,
-                format!("is replaced by {new_name} at {address}"),
+                format!("{name} is replaced by {new_name} at {address}"),
                 change,
             )
         }
@@ -221,48 +168,93 @@ pub(super) async fn run(
                 store.move_member(request.clone()).await
             })
             .await?;
-            (name, format!("is at {address}"), change)
+            (format!("{name} is at {address}"), change)
         }
         NodeAction::Lead { name } => (
-            name,
-            "leads".to_owned(),
+            format!("{name} is the leader"),
             transfer_leadership(access, name).await?,
         ),
-    };
-
-    let v1::MemberChange {
-        changed,
-        nodes,
-        mut warnings,
-        ..
-    } = change;
-    if !matches!(action, NodeAction::Lead { .. }) && !configured.is_renewing() {
-        warnings.extend(unlisted_warning(configured.addresses(), &nodes));
-    }
-    for warning in &warnings {
-        output::eprint(format_args!("warning: {warning}"));
-    }
-
-    let view = ChangeView {
-        node: name.clone(),
-        done,
-        changed,
-        nodes,
-        warnings,
-    };
-    global.render(&view, |view| {
-        let already = if view.changed {
-            ""
-        } else {
-            " (no change needed)"
-        };
-        format!(
-            "{} {}{already}\n{}",
-            view.node,
-            done_label(&view.done),
-            global.layout(&rows(&view.nodes), BRIEF_COLUMNS)
-        )
     })
+}
+
+async fn add(
+    access: &StoreAccess,
+    name: &str,
+    address: &str,
+    as_learner: bool,
+) -> Result<v1::MemberChange, Failure> {
+    let request = v1::AddMemberRequest {
+        name: name.to_owned(),
+        address: address.to_owned(),
+    };
+    let added = complete(access, async |mut store| {
+        store.add_member(request.clone()).await
+    })
+    .await?;
+    if as_learner {
+        return Ok(added);
+    }
+
+    let promoted = promote(access, name).await.map_err(|failure| Failure {
+        message: format!(
+            "{failure}\n{name} is still a learner; run this command again or remove the node"
+        ),
+        ..failure
+    })?;
+    Ok(v1::MemberChange {
+        changed: added.changed || promoted.changed,
+        ..promoted
+    })
+}
+
+async fn remove(access: &StoreAccess, name: &str, yes: bool) -> Result<v1::MemberChange, Failure> {
+    let request = |dry_run| v1::RemoveMemberRequest {
+        name: name.to_owned(),
+        dry_run,
+    };
+    let plan = check(access, async |mut store| {
+        store.remove_member(request(true)).await
+    })
+    .await?;
+    if plan.changed {
+        confirm::plan(&removal_plan(name, &plan.nodes), yes)?;
+    }
+
+    complete(access, async |mut store| {
+        store.remove_member(request(false)).await
+    })
+    .await
+}
+
+async fn replace(
+    access: &StoreAccess,
+    name: &str,
+    new_name: &str,
+    address: &str,
+    yes: bool,
+) -> Result<v1::MemberChange, Failure> {
+    let request = |dry_run| v1::ReplaceMemberRequest {
+        name: name.to_owned(),
+        new_name: new_name.to_owned(),
+        address: address.to_owned(),
+        dry_run,
+    };
+    let planned = check(access, async |mut store| {
+        store.replace_member(request(true)).await
+    })
+    .await?;
+    if planned.changed {
+        let plan = format!(
+            "{new_name} at {address} will receive a copy of the data and replace {name}. The old data \
+             directory of {name} cannot be reused."
+        );
+        confirm::plan(&plan, yes)?;
+    }
+
+    complete(access, async |mut store| {
+        store.replace_member(request(false)).await
+    })
+    .await
 }
 
 async fn transfer_leadership(
@@ -383,10 +375,6 @@ pub(super) async fn list(global: &GlobalOptions, access: &StoreAccess) -> Result
         response.nodes.iter().all(|node| node.role != "leader"),
         Some(hint.to_owned()),
     );
-    let row = |info: &v1::StoreNodeInfo| NodeRow {
-        resource: info.into(),
-        info: info.clone(),
-    };
 
     let mut nodes = response.nodes;
     if let Some(name) = global.selection.name() {
@@ -394,9 +382,7 @@ pub(super) async fn list(global: &GlobalOptions, access: &StoreAccess) -> Result
         nodes.retain(|node| node.name.eq_ignore_ascii_case(name));
         nodes = Vec::from_iter(nodes.into_iter().max_by_key(|node| node.reachable));
     }
-    global.render_list(&nodes, row, |nodes| {
-        global.layout(&rows(nodes), BRIEF_COLUMNS)
-    })
+    global.render_messages(&nodes, |nodes| global.layout(&rows(nodes), BRIEF_COLUMNS))
 }
 
 fn rows(nodes: &[v1::StoreNodeInfo]) -> Table {

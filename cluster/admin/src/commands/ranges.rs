@@ -1,13 +1,12 @@
 //! `leasehold ranges`: lists ranges and the frontends that own them.
 
 use leasehold_client::StoreAccess;
-use leasehold_client::view::{address, non_empty};
+use leasehold_client::view::address;
 use leasehold_common::exit::Failure;
 use leasehold_common::table::{dash_if_empty, table, text};
 use leasehold_proto::v1;
 
 use crate::options::GlobalOptions;
-use crate::view::JsonRecord;
 
 pub(super) async fn run(
     global: &GlobalOptions,
@@ -21,27 +20,7 @@ pub(super) async fn run(
     let response = access
         .call(async |mut store| store.list_ranges(request.clone()).await)
         .await?;
-    global.render_list(&response.ranges, record, format_table)
-}
-
-pub fn record(info: &v1::RangeInfo) -> JsonRecord {
-    JsonRecord(vec![
-        ("pool", info.pool.as_str().into()),
-        ("slice", info.slice.into()),
-        (
-            "first",
-            address(&info.first).map(|first| first.to_string()).into(),
-        ),
-        (
-            "last",
-            address(&info.last).map(|last| last.to_string()).into(),
-        ),
-        ("length_bits", info.length_bits.into()),
-        ("state", info.state.as_str().into()),
-        ("frontend", non_empty(&info.frontend).into()),
-        ("epoch", info.epoch.into()),
-        ("leases", info.leases.into()),
-    ])
+    global.render_messages(&response.ranges, format_table)
 }
 
 fn format_table(ranges: &[v1::RangeInfo]) -> String {

@@ -4,12 +4,12 @@
 
 use clap::{Args, ValueEnum};
 use leasehold_client::StoreAccess;
+use leasehold_client::json::Wire;
 use leasehold_client::selectors::parse_duid;
 use leasehold_common::exit::Failure;
 use leasehold_proto::types::Duid;
 use leasehold_proto::v1;
 use leasehold_proto::v1::reconfigure_request::Whom;
-use serde::Serialize;
 
 use crate::options::GlobalOptions;
 
@@ -96,29 +96,13 @@ pub(super) async fn run(
     let response = access
         .call(async |mut store| store.reconfigure(request.clone()).await)
         .await?;
-    let view = ReconfigureView {
-        number: response.number,
-        leases: response.leases,
-        message: arguments.message.name(),
-    };
-    global.render(&view, summary)
-}
 
-/// The outcome of `reconfigure`.
-#[derive(Debug, Serialize)]
-struct ReconfigureView {
-    /// The request's sequence number, counted since bootstrap.
-    number: u64,
-    /// The number of leases whose clients accept Reconfigure.
-    leases: u64,
-    message: &'static str,
-}
-
-fn summary(view: &ReconfigureView) -> String {
-    let ReconfigureView {
-        number,
-        leases,
-        message,
-    } = view;
-    format!("Reconfigure request {number}: asking the clients of {leases} leases to send {message}")
+    global.render(&Wire(response), |Wire(answer)| {
+        format!(
+            "Reconfigure request {}: asking the clients of {} leases to send {}",
+            answer.number,
+            answer.leases,
+            arguments.message.name()
+        )
+    })
 }

@@ -16,7 +16,6 @@ use super::token::{self, parse_secs};
 use super::{frontend, pools};
 use crate::confirm;
 use crate::options::GlobalOptions;
-use crate::view::{difference, finite_time};
 
 /// More interfaces than this probably come from a pattern, which heartbeats do not show.
 const INTERFACES_MAX: usize = 8;
@@ -202,8 +201,8 @@ async fn declare_down(
         .map(|space| space.until_if_declared_ms)
         .max();
     let reopens = until.map(|ms| {
-        let wait = finite_time(ms).map(|at| difference(at, cluster.status.cluster_time_ms));
-        format!(" Its last range reopens {}.", pools::when(wait))
+        let when = pools::when(ms, cluster.status.cluster_time_ms);
+        format!(" Its last range reopens {when}.")
     });
     output::eprint(format_args!(
         "Declared {name} down.{}",

@@ -4,8 +4,6 @@ use leasehold_client::StoreAccess;
 use leasehold_common::exit::Failure;
 use leasehold_common::table::{dash_if_empty, table, text};
 use leasehold_proto::v1;
-use leasehold_store_formats::history::format_timestamp;
-use serde_json::{Value, json};
 
 use crate::datetime;
 use crate::options::GlobalOptions;
@@ -22,17 +20,7 @@ pub(super) async fn run(
     let response = access
         .call(async |mut store| store.list_samples(request.clone()).await)
         .await?;
-    global.render_list(&response.samples, record, format_table)
-}
-
-fn record(sample: &v1::Sample) -> Value {
-    let v1::Sample {
-        unix_ms,
-        traffic,
-        in_use,
-        pools,
-    } = sample;
-    json!({ "time": format_timestamp(*unix_ms), "traffic": traffic, "in_use": in_use, "pools": pools })
+    global.render_messages(&response.samples, format_table)
 }
 
 fn format_table(samples: &[v1::Sample]) -> String {

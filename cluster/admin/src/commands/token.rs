@@ -3,18 +3,16 @@
 use std::time::Duration;
 
 use clap::Subcommand;
-use leasehold_client::view::non_empty;
+use leasehold_client::json::Wire;
 use leasehold_client::{AdminError, StoreAccess};
 use leasehold_common::exit::Failure;
 use leasehold_common::output;
-use leasehold_common::table::{or_dash, table, text};
+use leasehold_common::table::{dash_if_empty, table, text};
 use leasehold_config::{format_duration, parse_duration};
 use leasehold_proto::v1;
 use leasehold_proto_grpc::identity::Role;
 use leasehold_proto_grpc::services::credentials_client::CredentialsClient;
 use leasehold_proto_grpc::token::{Token, api_token_hash, id_of};
-use leasehold_store_formats::history::format_timestamp;
-use serde::Serialize;
 
 use crate::datetime;
 use crate::options::GlobalOptions;
@@ -75,39 +73,7 @@ fn parse_id(text: &str) -> Result<String, &'static str> {
         .map_err(|_| "expected an ID from `leasehold token list`, or a whole token")
 }
 
-/// The JSON form, whose field names are stable.
-#[derive(Clone, Serialize)]
-pub struct TokenView {
-    #[serde(skip_serializing_if = "Option::is_none")]
-    token: Option<String>,
-    id: String,
-    api: bool,
-    role: String,
-    name: Option<String>,
-    expires: Option<String>,
-    expires_unix_ms: u64,
-    uses_left: u32,
-    cert_lifetime_secs: u64,
-    created_by: String,
-}
-
-pub fn view(info: v1::TokenInfo) -> TokenView {
-    let expires_unix_ms = info.expires_unix_secs.unsigned_abs().saturating_mul(1000);
-    TokenView {
-        token: None,
-        name: non_empty(&info.name),
-        id: info.id,
-        api: info.api,
-        role: info.role,
-        expires: format_timestamp(expires_unix_ms),
-        expires_unix_ms,
-        uses_left: info.uses_left,
-        cert_lifetime_secs: info.certificate_secs.into(),
-        created_by: info.created_by,
-    }
-}
-
-fn format_table(views: &[TokenView]) -> String {
+fn format_table(tokens: &[v1::TokenInfo]) -> String {
     let mut rows = table([
         "id",
         "kind",
@@ -118,19 +84,19 @@ fn format_table(views: &[TokenView]) -> String {
         "cert lifetime",
         "created by",
     ]);
-    for view in views {
-        let if_join = |text: String| if view.api { "-".to_owned() } else { text };
+    for token in tokens {
+        let if_join = |text: String| if token.api { "-".to_owned() } else { text };
         rows.add_row([
-            view.id.clone(),
-            if view.api { "api" } else { "join" }.to_owned(),
-            view.role.clone(),
-            or_dash(view.name.as_ref()),
-            datetime::text(view.expires_unix_ms),
-            if_join(view.uses_left.to_string()),
+            token.id.clone(),
+            if token.api { "api" } else { "join" }.to_owned(),
+            token.role.clone(),
+            dash_if_empty(&token.name),
+            datetime::text(token.expires_unix_secs.unsigned_abs().saturating_mul(1000)),
+            if_join(token.uses_left.to_string()),
             if_join(format_duration(Duration::from_secs(
-                view.cert_lifetime_secs,
+                token.certificate_secs.into(),
             ))),
-            view.created_by.clone(),
+            token.created_by.clone(),
         ]);
     }
     text(&rows)
@@ -199,25 +165,22 @@ pub(super) async fn run(
                     "Nothing was changed, because token {} has this name and role.",
                     existing.id
                 ));
-                return global.render(&view(existing), |_| String::new());
+                let answer = v1::CreateTokenAnswer {
+                    info: Some(existing),
+                    ..Default::default()
+                };
+                return global.render(&Wire(answer), |_| String::new());
             }
 
-            let v1::CreateTokenAnswer { token, info, note } = create(access, &request).await?;
-            if !note.is_empty() {
-                output::eprint(note);
+            let answer = create(access, &request).await?;
+            if !answer.note.is_empty() {
+                output::eprint(&answer.note);
             }
-            global.render(
-                &TokenView {
-                    token: Some(token.clone()),
-                    ..view(info.unwrap_or_default())
-                },
-                |_| token,
-            )
+            global.render(&Wire(answer), |Wire(answer)| answer.token.clone())
         }
         TokenAction::List => {
             let tokens = list(access, global.stale).await?;
-            let views: Vec<_> = tokens.into_iter().map(view).collect();
-            global.render_list(&views, Clone::clone, format_table)
+            global.render_messages(&tokens, format_table)
         }
         TokenAction::Revoke { id } => {
             let request = v1::RevokeTokenRequest { id: id.clone() };

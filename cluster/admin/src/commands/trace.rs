@@ -46,7 +46,7 @@ struct ClientSelector {
     peer: Option<Ipv6Addr>,
     /// Trace every client on the line with this Interface-Id, Remote-Id or Subscriber-Id.
     ///
-    /// Write it as for `leasehold find`. Releases up to 0.4.0 cannot trace a line.
+    /// Write it as for `leasehold find`.
     #[arg(long, value_name = "ID", value_parser = NonEmptyStringValueParser::new())]
     line: Option<String>,
 }

@@ -54,8 +54,7 @@ pub(super) async fn run(
             let frontends = survey
                 .frontends()
                 .into_iter()
-                .filter_map(|(name, session)| session.map(|_| name))
-                .filter(|name| !survey.lacks_handover(name));
+                .filter_map(|(name, session)| session.map(|_| name));
             (resumed(survey, plan, cluster_id), frontends.collect())
         }
         &Plan::NewCluster { incarnation } => (

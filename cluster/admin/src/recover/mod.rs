@@ -10,6 +10,7 @@ mod sources;
 mod survey;
 
 use leasehold_client::StoreAccess;
+use leasehold_client::json::Wire;
 use leasehold_common::exit::{ExitKind, Failure};
 use leasehold_common::format::Output;
 use leasehold_common::progress::with_spinner;
@@ -17,7 +18,6 @@ use leasehold_common::{output, runtime};
 use leasehold_store_core::recovery::{Options, Plan, Refusal, diagnose, plan_restore};
 
 use crate::commands::backup::merge_history;
-use crate::commands::status::StatusView;
 use crate::confirm;
 pub use arguments::RecoverCommand;
 use report::Report;
@@ -128,7 +128,7 @@ async fn recover(command: &RecoverCommand, access: &StoreAccess) -> Result<(), F
             "\nDone. {}\nTake a new backup.",
             report::service(&status).join("\n")
         ))?;
-        report.status = Some(StatusView::new(&status));
+        report.status = Some(Wire(status));
     }
 
     match command.output {

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use leasehold_client::json::Wire;
 use leasehold_common::table::{table, text};
 use leasehold_model::network::auto::configured_name;
 use leasehold_proto::time::format_millis;
@@ -12,7 +13,6 @@ use leasehold_store_core::recovery::{
 };
 use serde::Serialize;
 
-use crate::commands::status::StatusView;
 use crate::datetime;
 
 const NAMES_MAX: usize = 10;
@@ -30,7 +30,7 @@ pub(super) struct Report {
     wait_ms: Option<u64>,
     pub(super) plan: Vec<String>,
     /// Set once the plan has been carried out.
-    pub(super) status: Option<StatusView>,
+    pub(super) status: Option<Wire<v1::StatusAnswer>>,
 }
 
 #[derive(Serialize)]
@@ -66,9 +66,6 @@ fn findings(survey: &Survey, sources: &[Source]) -> Vec<Finding> {
     for (name, session) in survey.frontends() {
         let state = match &session {
             None => "restarted, has no leases".to_owned(),
-            Some(session) if session.cluster_id == 0 => {
-                format!("log index {}, older release", session.log_index)
-            }
             Some(v1::PreviousSession {
                 log_index,
                 network_version,
@@ -306,19 +303,7 @@ fn describe_restore(
             "Each node's current data is moved to `replaced-N` in its data directory.".into(),
         );
     }
-    lines.extend(losses(survey, restore, source, options));
-    if source.is_none()
-        && survey
-            .frontends()
-            .values()
-            .flatten()
-            .any(|session| session.cluster_id == 0)
-    {
-        lines.push(
-            "Without a backup, frontends of older releases WILL DISCARD their leases.".into(),
-        );
-    }
-
+    lines.extend(losses(restore, source, options));
     lines.extend(risks(options));
     lines.extend(forecast(restore, source, options));
     lines
@@ -366,12 +351,7 @@ fn describe_split(source: Option<&Source>) -> Vec<String> {
     lines
 }
 
-fn losses(
-    survey: &Survey,
-    restore: &Restore,
-    source: Option<&Source>,
-    options: &Options,
-) -> Vec<String> {
+fn losses(restore: &Restore, source: Option<&Source>, options: &Options) -> Vec<String> {
     let Restore {
         survivors,
         missing,
@@ -431,15 +411,6 @@ fn losses(
     lines.push(format!("Lost: {lost}"));
     lines.push("Any API tokens and join tokens must be created again.".to_owned());
 
-    let (too_old, missing): (Vec<_>, Vec<_>) =
-        missing.iter().partition(|name| survey.lacks_handover(name));
-    if !too_old.is_empty() {
-        lines.push(format!(
-            "Also lost: any leases known only to {}, because release 0.1.0 cannot hand over leases. \
-             Frontends of that release WILL STOP SERVING after the restore, so upgrade them next.",
-            list(too_old)
-        ));
-    }
     if !missing.is_empty() {
         lines.push(format!(
             "Also lost: any leases known only to {}. If a frontend is merely disconnected, reconnect it without \
@@ -534,15 +505,11 @@ pub(super) fn service(status: &v1::StatusAnswer) -> Vec<String> {
         return vec!["All pools are open to new clients.".to_owned()];
     }
 
-    let mut waits: BTreeMap<_, _> = status
+    let waits: BTreeMap<_, _> = status
         .held_pools
         .iter()
         .map(|p| (p.name.clone(), wait_ms(p.until_ms)))
         .collect();
-    if waits.is_empty() {
-        // Release 0.3.0 has one wait for all pools.
-        waits.insert("any pool".to_owned(), wait_ms(status.grants_held_until_ms));
-    }
 
     let is_held = |name: &&String| waits.contains_key(configured_name(name));
     let (partly, open): (Vec<_>, Vec<_>) = status.pools_not_held.iter().partition(is_held);

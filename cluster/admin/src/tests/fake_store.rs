@@ -176,7 +176,7 @@ impl Admin for Node {
         &self,
         _: Request<v1::ShowNetworkRequest>,
     ) -> Result<Response<v1::NetworkSource>, Status> {
-        Err(Status::unimplemented("as in release 0.2.0"))
+        Err(Status::not_found("this version has no source"))
     }
 
     async fn list_network_versions(
@@ -205,7 +205,6 @@ impl Admin for Node {
         self.applied.lock().unwrap().push(request);
         Ok(Response::new(v1::ApplyNetworkAnswer {
             version,
-            counts_changes: true,
             ..Default::default()
         }))
     }
@@ -384,11 +383,13 @@ impl Admin for Node {
 
     async fn page_leases(
         &self,
-        _: Request<v1::PageLeasesRequest>,
+        request: Request<v1::PageLeasesRequest>,
     ) -> Result<Response<v1::PageLeasesAnswer>, Status> {
-        Err(Status::unimplemented(
-            "tests/tests/integration covers this with a real store",
-        ))
+        let selection = request.into_inner().selection.unwrap();
+        Ok(Response::new(v1::PageLeasesAnswer {
+            leases: vec![info(); selection.limit.max(1) as usize],
+            ..Default::default()
+        }))
     }
 
     async fn end_lease(

@@ -8,11 +8,14 @@ use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
 
 use clap::Parser;
+use jiff::Timestamp;
+use leasehold_client::json::field::NEVER;
 use leasehold_client::{AdminError, StoreAccess};
 use leasehold_common::exit::{ExitKind, Failure};
 use leasehold_proto::v1;
 use leasehold_proto_grpc::services::admin_server::AdminServer;
 use leasehold_proto_grpc::tls::Security;
+use leasehold_store_formats::lease::ClientLease;
 use tokio::net::TcpListener;
 use tokio_stream::wrappers::TcpListenerStream;
 
@@ -122,7 +125,7 @@ fn ended_leases_show_no_remaining_time() {
     let shown = |state: i32| {
         let mut info = info();
         info.lease.as_mut().unwrap().state = state;
-        normalized_lines(&view::format_table(&[view::LeaseRow::new(&info)]))[1].clone()
+        normalized_lines(&view::format_table(&[info]))[1].clone()
     };
     assert!(shown(1).contains(" ACTIVE for 1h 3m lan "), "{}", shown(1));
     for state in [3, 5, 7, 8] {
@@ -215,23 +218,6 @@ async fn failures_have_their_exit_codes() {
 }
 
 #[tokio::test]
-async fn mac_is_checked_even_if_the_store_ignores_it() {
-    let store = serve(Node::default()).await.to_string();
-    let line = [
-        "--store",
-        &store,
-        "--output",
-        "json",
-        "leases",
-        "--mac",
-        "52:54:00:12:34:56",
-        "--limit",
-        "2",
-    ];
-    assert_eq!(admin(&line).await.unwrap(), "[]");
-}
-
-#[tokio::test]
 async fn leases_are_streamed_and_printed() {
     let store = serve(Node::default()).await.to_string();
     let text = admin(&["--store", &store, "leases", "--limit", "2"])
@@ -306,6 +292,11 @@ async fn trace_follows_leader_and_resumes_for_remaining_time() {
     assert_eq!(traced[1].client, traced[0].client);
 }
 
+fn secs_until(time: &serde_json::Value) -> i64 {
+    let time: Timestamp = time.as_str().unwrap().parse().unwrap();
+    time.as_second() - Timestamp::now().as_second()
+}
+
 fn normalized_lines(text: &str) -> Vec<String> {
     text.lines()
         .map(|line| line.split_whitespace().collect::<Vec<_>>().join(" "))
@@ -373,9 +364,9 @@ async fn pools_show_usage_and_reopen_times() {
         .await
         .unwrap();
     let json: serde_json::Value = serde_json::from_str(&json).unwrap();
-    assert_eq!(json[0]["closed_for_ms"][0], 3_600_000);
+    assert!((3590..=3600).contains(&secs_until(&json[0]["closed_first"])));
     assert_eq!(json[0]["available"], "18446744073709551576");
-    assert!(json[0]["closed_for_ms"][1].is_null());
+    assert_eq!(json[0]["closed_last"], NEVER);
 }
 
 // Covers FO-810.
@@ -497,21 +488,18 @@ async fn registrations_are_paged() {
     ];
     let json: serde_json::Value = serde_json::from_str(&admin(&line).await.unwrap()).unwrap();
     assert_eq!(
-        (&json[1]["duid"], &json[1]["link"]),
+        (&json[1]["registration"]["duid"], &json[1]["link"]),
         (&"0001abcd".into(), &"wan".into())
     );
-    assert_eq!(
-        (&json[0]["valid_for_ms"], &json[0]["valid_until_ms"]),
-        (&60_000.into(), &1_060_000.into())
-    );
-    assert!(json[1]["frontend"].is_null());
+    assert!((50..=60).contains(&secs_until(&json[0]["registration"]["valid_until"])));
+    assert_eq!(json[1]["frontend"], "");
 }
 
 #[test]
 fn client_text_is_escaped() {
-    let lease = view::LeaseRow::new(&info());
+    let lease = ClientLease::from(&info());
     let json = serde_json::to_string(&lease).unwrap();
-    let human = view::format_details(&lease, true);
+    let human = view::format_details(&info(), true);
     for text in [&json, &human] {
         assert!(text.is_ascii() && !text.contains('\u{1b}'), "{text}");
     }
@@ -519,10 +507,7 @@ fn client_text_is_escaped() {
         json.contains("\"duid\":\"00011b5b\",\"ia\":\"na\",\"iaid\":7"),
         "{json}"
     );
-    assert!(
-        json.contains("\"valid_for_ms\":3780000") && json.contains("\"acked_until_ms\":null"),
-        "{json}"
-    );
+    assert!((3770..=3780).contains(&secs_until(&lease.valid_until.into())));
     assert!(
         human.contains("preferred 1m 30s, valid infinite"),
         "{human}"

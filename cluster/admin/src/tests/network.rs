@@ -176,7 +176,7 @@ async fn versions_are_listed_compared_and_rolled_back() {
     )
     .unwrap();
     assert_eq!(
-        (json[0]["at"].is_null(), &json[1]["note"]),
+        (json[0]["about"].is_null(), &json[1]["about"]["note"]),
         (true, &"shorter \u{1b}[2J".into())
     );
     run(&[

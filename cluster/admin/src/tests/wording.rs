@@ -1,10 +1,11 @@
 //! Tests of output that operators must not misread.
 
+use leasehold_client::json::Wire;
+use leasehold_client::model::Status;
 use leasehold_common::table::brief_text;
 
 use super::*;
-use crate::commands::status::{self, StatusView};
-use crate::commands::{frontends, pools};
+use crate::commands::{frontends, pools, status};
 
 #[tokio::test]
 async fn unconfirmed_override_explains_risk() {
@@ -24,8 +25,8 @@ async fn unconfirmed_override_explains_risk() {
     }
 }
 
-fn pools_table(views: &[pools::PoolRow], wide: bool) -> String {
-    brief_text(&pools::rows(views, wide), pools::BRIEF_COLUMNS, wide)
+fn pools_table(pool: v1::PoolInfo, wide: bool) -> String {
+    brief_text(&pools::rows(&[pool], 0, wide), pools::BRIEF_COLUMNS, wide)
 }
 
 fn frontends_table(sessions: &[v1::FrontendInfo], wide: bool) -> String {
@@ -40,17 +41,13 @@ fn frontends_table(sessions: &[v1::FrontendInfo], wide: bool) -> String {
 fn past_times_and_uncounted_reserves_are_labelled() {
     let mut info = info();
     info.lease.as_mut().unwrap().acked_until_ms = 914_000;
-    assert!(view::format_details(&view::LeaseRow::new(&info), true).contains("until 1m 26s ago"));
+    assert!(view::format_details(&info, true).contains("until 1m 26s ago"));
     for (granted, is_shown) in [(512u128, true), (0, false)] {
         let pool = v1::PoolInfo {
             granted: granted.to_be_bytes().to_vec(),
             ..Default::default()
         };
-        let views = pools::views(&v1::ListPoolsAnswer {
-            pools: vec![pool],
-            cluster_time_ms: 0,
-        });
-        assert_eq!(pools_table(&views, true).contains("not counted"), is_shown);
+        assert_eq!(pools_table(pool, true).contains("not counted"), is_shown);
     }
 }
 
@@ -62,8 +59,12 @@ fn frontends_are_not_shown_as_down_when_their_state_is_unknown() {
     };
     for (state, is_unknown) in [("UNKNOWN", true), ("PARTNER-DOWN", false)] {
         response.relationships[0].state = state.into();
+        let status = Status {
+            store: Wire(response.clone()),
+            findings: Vec::new(),
+        };
         assert_eq!(
-            status::format_table(&StatusView::new(&response), false).contains("unknown"),
+            status::format_table(&status, false).contains("unknown"),
             is_unknown
         );
     }
@@ -104,8 +105,7 @@ fn an_ended_lease_explains_its_quarantine() {
         ..info()
     };
     info.lease.as_mut().unwrap().epoch = 0;
-    let lease = view::LeaseRow::new(&info);
-    let text = view::format_details(&lease, false);
+    let text = view::format_details(&info, false);
     assert!(
         text.contains("the store or an operator") && text.contains("old lease expires"),
         "{text}"
@@ -119,11 +119,7 @@ fn pool_shows_why_it_accepts_no_new_clients() {
         waits_after_restore: true,
         ..Default::default()
     };
-    let views = pools::views(&v1::ListPoolsAnswer {
-        pools: vec![pool],
-        cluster_time_ms: 0,
-    });
     assert!(
-        pools_table(&views, false).contains("no new clients (renew_only), on hold after a restore")
+        pools_table(pool, false).contains("no new clients (renew_only), on hold after a restore")
     );
 }

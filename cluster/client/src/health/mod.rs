@@ -1,6 +1,6 @@
 //! The health model behind `status`, `doctor`, `top`, the console and the `leasehold_health_findings` metric.
 //!
-//! [`assess`] is a pure function of responses that every release provides, so it also works with an older store.
+//! [`assess`] is a pure function of a [`Snapshot`].
 
 mod code;
 mod finding;
@@ -11,7 +11,7 @@ mod snapshot;
 #[cfg(test)]
 mod tests;
 
-use leasehold_proto::v1::{Warning, WarningCode};
+use leasehold_proto::v1::WarningCode;
 
 pub use code::{Check, Code, Severity};
 use finding::Problems;
@@ -24,13 +24,13 @@ pub fn assess(cluster: &Snapshot) -> Vec<Finding> {
     let mut problems = Problems::default();
     let status = &cluster.status;
 
-    for warning in Warning::received(&status.coded_warnings, &status.warnings) {
+    for warning in &status.coded_warnings {
         // The rules below report these in more detail.
         if !matches!(
             warning.code(),
             WarningCode::NodesUnreachable | WarningCode::PoolFull
         ) {
-            problems.add(warning.code().into(), warning.text);
+            problems.add(warning.code().into(), warning.text.clone());
         }
     }
 

@@ -110,7 +110,6 @@ pub(super) fn pools(cluster: &Snapshot, problems: &mut Problems) {
     );
     pools.sort_by_key(|pool| percent(available(pool), pool));
 
-    // Older stores report no groups.
     let mut groups = BTreeMap::<&str, Capacity>::new();
     for pool in pools.iter().filter(|pool| !pool.group.is_empty()) {
         let total = groups.entry(&pool.group).or_default();

@@ -1,6 +1,6 @@
 //! Tests the rules on synthetic data. tests/tests/integration/doctor injects real faults.
 
-use leasehold_proto::v1;
+use leasehold_proto::v1::{self, Warning};
 
 use super::*;
 
@@ -268,14 +268,8 @@ fn detects_unused_and_untrusted_cas() {
 }
 
 #[test]
-fn reports_warnings_of_older_and_later_releases_as_plain_text() {
+fn reports_warnings_of_later_releases_as_plain_text() {
     let mut cluster = healthy();
-    cluster.status.warnings = vec!["something new".into(), "not all frontends run 2.0.0".into()];
-    expect(
-        &cluster,
-        &[Code::UpgradeIncomplete, Code::Other],
-        "something new\n  remedy",
-    );
     cluster.status.coded_warnings = vec![Warning {
         code: 999,
         text: "a\nb\u{1b}".into(),

@@ -8,8 +8,9 @@ use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::row::duid_warning;
-use super::waits::{self, WaitView};
+use super::waits;
 use crate::StoreAccess;
+use crate::json::Wire;
 use crate::view::non_empty;
 
 /// The accumulated results of a command.
@@ -27,7 +28,7 @@ pub struct Changes {
     /// Includes the rows that `refused` omits in a very large import.
     pub refused_count: usize,
     /// `None` if the store could not be queried.
-    waits: Option<Vec<WaitView>>,
+    waits: Option<Vec<Wire<v1::WaitInfo>>>,
     #[serde(skip)]
     waiting: Vec<v1::Prefix>,
 }

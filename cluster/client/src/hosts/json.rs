@@ -163,7 +163,7 @@ pub(super) fn row(object: &str) -> Result<(StringRecord, StringRecord), Omission
         _ => {}
     }
 
-    // A listing repeats the first of `link_layers` as `link_layer`.
+    // A saved listing from 0.5.0 or earlier repeats the first of `link_layers` as `link_layer`.
     if let Some(all) = fields.remove("link_layers") {
         let first = all[0].clone();
         if fields

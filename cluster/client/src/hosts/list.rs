@@ -1,8 +1,12 @@
-//! Reads hosts chunk by chunk.
+//! Reads hosts chunk by chunk, and converts them to resources.
 
+use leasehold_common::exit::Failure;
 use leasehold_common::progress::Counter;
+use leasehold_config::HostNotation;
 use leasehold_proto::v1;
 
+use super::notation;
+use crate::model::HostReservation;
 use crate::{AdminError, StoreAccess};
 
 /// Calls `visit` for each host until it returns false.
@@ -23,7 +27,7 @@ pub async fn for_each(
         }
 
         for info in chunk.hosts {
-            if request.selects(&info) && !visit(info) {
+            if !visit(info) {
                 return Ok(());
             }
         }
@@ -33,4 +37,23 @@ pub async fn for_each(
         }
         request.from = chunk.next;
     }
+}
+
+/// Converts the store's hosts. The network is fetched only if its option definitions are needed.
+pub async fn resources(
+    access: &StoreAccess,
+    stale: bool,
+    found: Vec<v1::HostInfo>,
+) -> Result<Vec<HostReservation>, Failure> {
+    let mut hosts = found.iter().flat_map(|info| &info.host);
+    let notation = if hosts.any(|host| host.options.is_some()) {
+        notation(access, stale).await?
+    } else {
+        HostNotation::new(&[])
+    };
+
+    Ok(found
+        .into_iter()
+        .map(|info| HostReservation::new(&notation, info))
+        .collect())
 }

@@ -29,7 +29,7 @@ pub use change::{Changes, Refusal, host_warnings};
 pub use csv_file::{cells, notation, read as read_file, read_hosts, spreadsheet_cell, titles};
 pub use import::{ImportOptions, ImportReport, file_error, import};
 pub use json::set_value;
-pub use list::for_each;
+pub use list::{for_each, resources};
 pub(crate) use names::derived as derived_name;
 pub use preview::Difference;
 pub use sync::{HeldRemovals, SyncOptions};

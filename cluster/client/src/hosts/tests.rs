@@ -217,13 +217,12 @@ fn wait_estimate_ignores_connected_frontends() {
             heard: is_up,
             at_most_ms,
         }];
-        waits::WaitView::new(v1::WaitInfo {
+        waits::line(&v1::WaitInfo {
             host: "h".into(),
             obstacles,
             holder_is_host,
             ..Default::default()
         })
-        .line()
     };
     assert!(
         message(false, Some(3_600_000), false).contains("within 1h: waiting for frontend fe-a")

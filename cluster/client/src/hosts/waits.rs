@@ -8,8 +8,8 @@ use leasehold_proto::types::Duid;
 use leasehold_proto::v1;
 use leasehold_store_core::lookups::answer::is_answer_name;
 use leasehold_store_core::machine::HOSTS_PER_COMMAND;
-use serde::Serialize;
 
+use crate::json::Wire;
 use crate::view::{non_empty, prefix_text};
 use crate::{AdminError, StoreAccess};
 
@@ -19,33 +19,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// At most this many waits are printed after a change.
 const PRINTED_MAX: usize = 20;
 
-/// A pending reservation change.
-#[derive(Debug, Serialize)]
-pub struct WaitView {
-    reserved: String,
-    /// `None` if the reservation is being removed.
-    host: Option<String>,
-    /// The client that has the address. If it is the host, it keeps the address during the wait.
-    holder_duid: Option<String>,
-    /// Whether that client is known to be the host.
-    served: bool,
-    /// Another client or interface of the host, which is waiting for the current lease to end.
-    contender_duid: Option<String>,
-    /// `None`: until an operator acts.
-    at_most_ms: Option<u64>,
-    waits_for: Vec<ObstacleView>,
-}
-
-#[derive(Debug, Serialize)]
-struct ObstacleView {
-    kind: String,
-    who: Option<String>,
-    heard: bool,
-    at_most_ms: Option<u64>,
-}
-
 /// The longest of the waits, or `None` if one of them has no limit.
-fn longest<'o>(obstacles: impl IntoIterator<Item = &'o ObstacleView>) -> Option<u64> {
+fn longest<'o>(obstacles: impl IntoIterator<Item = &'o v1::ObstacleInfo>) -> Option<u64> {
     let mut longest = 0;
     for obstacle in obstacles {
         longest = obstacle.at_most_ms?.max(longest);
@@ -53,108 +28,83 @@ fn longest<'o>(obstacles: impl IntoIterator<Item = &'o ObstacleView>) -> Option<
     Some(longest)
 }
 
-impl WaitView {
-    pub fn new(info: v1::WaitInfo) -> Self {
-        let waits_for: Vec<_> = info.obstacles.into_iter().map(ObstacleView::new).collect();
-        Self {
-            reserved: info.prefix.as_ref().map(prefix_text).unwrap_or_default(),
-            host: non_empty(&info.host),
-            holder_duid: Duid::new(&info.holder_duid)
-                .ok()
-                .map(|duid| duid.to_string()),
-            contender_duid: Duid::new(&info.contender_duid)
-                .ok()
-                .map(|duid| duid.to_string()),
-            served: info.holder_is_host,
-            at_most_ms: longest(&waits_for),
-            waits_for,
-        }
-    }
-
-    pub fn line(&self) -> String {
-        let (subject, verb) = match &self.host {
-            Some(host) if is_answer_name(host) => (
-                format!("{} from a lookup", self.reserved),
-                "will take effect",
-            ),
-            Some(host) => (format!("{} for {host}", self.reserved), "will take effect"),
-            None => (self.reserved.clone(), "will stop being reserved"),
-        };
-        let when = match longest(self.waits_for.iter().filter(|obstacle| !obstacle.heard)) {
-            Some(0) => "shortly".to_owned(),
-            Some(ms) => format!("within {}", format_millis(ms)),
-            None => {
-                "only after `leasehold frontend declare-down` or `leasehold lease free`".to_owned()
-            }
-        };
-
-        if let Some(contender) = &self.contender_duid {
-            let holder = match self.waits_for.first().and_then(|lease| lease.who.as_ref()) {
-                Some(holder) if holder != contender => format!("client {holder}"),
-                _ => "another interface".to_owned(),
-            };
-            return format!(
-                "{subject} is leased to {holder}. Client {contender} is waiting for that lease, which ends \
-                 {when} unless it is renewed. If the old hardware is disconnected, run `leasehold lease \
-                 free {} --i-made-sure`",
-                self.reserved
-            );
-        }
-
-        if self.served {
-            let duid = self.holder_duid.as_deref().unwrap_or_default();
-            return format!(
-                "{subject} is already in effect for its current client, {duid}. If the host uses a \
-                 different DUID, it will take effect {when}"
-            );
-        }
-
-        let mut line = format!("{subject} {verb} {when}");
-        let mut reasons: Vec<String> = self.waits_for.iter().map(ObstacleView::describe).collect();
-        reasons.dedup();
-        if !reasons.is_empty() {
-            line += &format!(": waiting for {}", reasons.join(", and for "));
-        }
-
-        if self
-            .waits_for
-            .iter()
-            .any(|obstacle| obstacle.kind == "lease")
-        {
-            line += ". If that client has left permanently, run `leasehold lease free` on its lease \
-                     (this risks a duplicate assignment if the lease is still in use)";
-        }
-        if let Some(duid) = &self.holder_duid {
-            line += &format!(
-                ". If client {duid} is this host, it is already being served, unless it has moved to another line"
-            );
-        }
-        line
-    }
+fn duid_text(bytes: &[u8]) -> Option<String> {
+    Duid::new(bytes).ok().map(|duid| duid.to_string())
 }
 
-impl ObstacleView {
-    fn new(info: v1::ObstacleInfo) -> Self {
-        Self {
-            kind: info.kind,
-            who: non_empty(&info.who),
-            heard: info.heard,
-            at_most_ms: info.at_most_ms,
-        }
+/// Describes a pending reservation change.
+pub fn line(wait: &v1::WaitInfo) -> String {
+    let reserved = wait.prefix.as_ref().map(prefix_text).unwrap_or_default();
+    let (subject, verb) = match wait.host.as_str() {
+        "" => (reserved.clone(), "will stop being reserved"),
+        host if is_answer_name(host) => (format!("{reserved} from a lookup"), "will take effect"),
+        host => (format!("{reserved} for {host}"), "will take effect"),
+    };
+    let when = match longest(wait.obstacles.iter().filter(|obstacle| !obstacle.heard)) {
+        Some(0) => "shortly".to_owned(),
+        Some(ms) => format!("within {}", format_millis(ms)),
+        None => "only after `leasehold frontend declare-down` or `leasehold lease free`".to_owned(),
+    };
+
+    if let Some(contender) = duid_text(&wait.contender_duid) {
+        let holder = match wait
+            .obstacles
+            .first()
+            .and_then(|lease| non_empty(&lease.who))
+        {
+            Some(holder) if holder != contender => format!("client {holder}"),
+            _ => "another interface".to_owned(),
+        };
+        return format!(
+            "{subject} is leased to {holder}. Client {contender} is waiting for that lease, which ends \
+             {when} unless it is renewed. If the old hardware is disconnected, run `leasehold lease \
+             free {reserved} --i-made-sure`"
+        );
     }
 
-    fn describe(&self) -> String {
-        let who = self.who.as_deref().unwrap_or_default();
-        match self.kind.as_str() {
-            "lease" => format!("the lease of client {who} to end"),
-            "frontend" if self.heard => format!("frontend {who} to acknowledge the change"),
-            "frontend" => {
-                format!("frontend {who}, which is down or crashed earlier and may have assigned it")
-            }
-            "reservation" => format!("the reservation of {who} to end"),
-            "restore" => "leases assigned before the restore to expire".to_owned(),
-            other => format!("{other} {who}"),
+    let holder = duid_text(&wait.holder_duid);
+    if wait.holder_is_host {
+        let duid = holder.unwrap_or_default();
+        return format!(
+            "{subject} is already in effect for its current client, {duid}. If the host uses a \
+             different DUID, it will take effect {when}"
+        );
+    }
+
+    let mut line = format!("{subject} {verb} {when}");
+    let mut reasons: Vec<String> = wait.obstacles.iter().map(describe).collect();
+    reasons.dedup();
+    if !reasons.is_empty() {
+        line += &format!(": waiting for {}", reasons.join(", and for "));
+    }
+
+    if wait
+        .obstacles
+        .iter()
+        .any(|obstacle| obstacle.kind == "lease")
+    {
+        line += ". If that client has left permanently, run `leasehold lease free` on its lease \
+                 (this risks a duplicate assignment if the lease is still in use)";
+    }
+    if let Some(duid) = holder {
+        line += &format!(
+            ". If client {duid} is this host, it is already being served, unless it has moved to another line"
+        );
+    }
+    line
+}
+
+fn describe(obstacle: &v1::ObstacleInfo) -> String {
+    let who = &obstacle.who;
+    match obstacle.kind.as_str() {
+        "lease" => format!("the lease of client {who} to end"),
+        "frontend" if obstacle.heard => format!("frontend {who} to acknowledge the change"),
+        "frontend" => {
+            format!("frontend {who}, which is down or crashed earlier and may have assigned it")
         }
+        "reservation" => format!("the reservation of {who} to end"),
+        "restore" => "leases assigned before the restore to expire".to_owned(),
+        other => format!("{other} {who}"),
     }
 }
 
@@ -182,7 +132,7 @@ pub async fn all(access: &StoreAccess, stale: bool) -> Result<Vec<v1::WaitInfo>,
 pub async fn after_change(
     access: &StoreAccess,
     mut among: Vec<v1::Prefix>,
-) -> Option<Vec<WaitView>> {
+) -> Option<Vec<Wire<v1::WaitInfo>>> {
     among.sort_by(|a, b| (&a.address, a.length_bits).cmp(&(&b.address, b.length_bits)));
     among.dedup();
 
@@ -214,7 +164,7 @@ pub async fn after_change(
             wait.obstacles.is_empty() || wait.obstacles.iter().any(|o| o.heard)
         };
         if !waits.iter().any(is_brief) || start.elapsed() >= TIMEOUT {
-            return Some(waits.into_iter().map(WaitView::new).collect());
+            return Some(waits.into_iter().map(Wire).collect());
         }
 
         among = waits.into_iter().filter_map(|wait| wait.prefix).collect();
@@ -223,8 +173,12 @@ pub async fn after_change(
 }
 
 /// Describes when a change takes effect.
-pub fn summary(waits: &[WaitView]) -> String {
-    let mut lines: Vec<String> = waits.iter().take(PRINTED_MAX).map(WaitView::line).collect();
+pub fn summary(waits: &[Wire<v1::WaitInfo>]) -> String {
+    let mut lines: Vec<String> = waits
+        .iter()
+        .take(PRINTED_MAX)
+        .map(|Wire(wait)| line(wait))
+        .collect();
     match waits.len() - lines.len() {
         _ if waits.is_empty() => lines.push("Reservation changes are in effect.".to_owned()),
         0 => {}

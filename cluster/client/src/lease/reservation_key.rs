@@ -8,7 +8,6 @@ use leasehold_proto::v1::search_result::Record;
 use leasehold_store_formats::lease::ClientLease;
 
 use crate::StoreAccess;
-use crate::find::search;
 use crate::network::active_network;
 
 pub(super) struct ReservationKey {
@@ -88,7 +87,11 @@ async fn on_ports_with_same_name(
 
     let setting = IdentifyBy::named("interface_id");
     let mut found = Vec::new();
-    for result in search(access, &request).await?.results {
+    for result in access
+        .call(async |mut store| store.search(request.clone()).await)
+        .await?
+        .results
+    {
         let Some(Record::Lease(info)) = result.record else {
             continue;
         };

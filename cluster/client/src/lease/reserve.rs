@@ -11,7 +11,6 @@ use leasehold_store_formats::lease::ClientLease;
 
 use super::reservation_key::{ReservationKey, key_for};
 use crate::StoreAccess;
-use crate::find::search;
 use crate::hosts::derived_name;
 
 /// Returns the name of the host, and the store's response for it.
@@ -141,7 +140,12 @@ async fn existing(
             limit: 1000,
             ..Default::default()
         };
-        found.extend(search(access, &request).await?.results);
+        found.extend(
+            access
+                .call(async |mut store| store.search(request.clone()).await)
+                .await?
+                .results,
+        );
     }
 
     let fits = |wanted: &[u8], seen: &[u8]| wanted.is_empty() || wanted == seen;

@@ -4,22 +4,19 @@ use std::collections::BTreeMap;
 
 use leasehold_common::exit::{ExitKind, Failure};
 use leasehold_config::parser::Checked;
-use leasehold_config::{ConfigError, NetworkConfig, compare, differences, resolve_against};
+use leasehold_config::{ConfigError, NetworkConfig, differences, resolve_against};
 use leasehold_model::network::Network;
 use leasehold_model::network::resolved_hosts;
 use leasehold_proto::v1;
 use leasehold_store_core::machine::SOURCE_BYTES_MAX;
 use prost::Message;
 
+use super::change::{NetworkChange, effects};
 use super::versions::{as_file, fetch_version, require_valid};
-use super::view::AppliedView;
 use super::{joined, only, unserved};
 use crate::hosts::waits;
+use crate::json::Wire;
 use crate::{AdminError, StoreAccess};
-
-const OLD_LEADER_WARNING: &str = "warning: the store's leader runs release 0.1.0, which ignores unknown keys and \
-    assigns new addresses to the clients of any pool that is renamed, moved or resized. Finish the \
-    upgrade first";
 
 /// Fetches the active configuration, if any.
 pub async fn active_network(access: &StoreAccess) -> Result<Option<v1::Network>, AdminError> {
@@ -29,14 +26,20 @@ pub async fn active_network(access: &StoreAccess) -> Result<Option<v1::Network>,
     }
 }
 
+/// A change that has been applied.
+pub struct Applied {
+    pub change: NetworkChange,
+    /// Those of its warnings that the dry run did not return.
+    pub late_warnings: Vec<String>,
+    /// Pending reservation changes. `None` if no reservation changed or the query failed.
+    pub waits: Option<Vec<Wire<v1::WaitInfo>>>,
+}
+
 pub struct Plan {
-    pub change: AppliedView,
-    pub warnings: Vec<String>,
-    pub file_warnings: Vec<ConfigError>,
-    /// Set if clients would lose their leases or their server, or if that cannot be ruled out.
-    pub is_disruptive: bool,
-    /// The version being replaced; 0 if there is none.
-    pub based_on: u64,
+    /// The outcome of the dry run.
+    pub change: NetworkChange,
+    /// Set if clients would lose their leases, or if that cannot be ruled out.
+    pub takes_leases: bool,
     request: v1::ApplyNetworkRequest,
     /// The addresses and prefixes of added, removed or changed hosts.
     reserved: Vec<v1::Prefix>,
@@ -90,80 +93,61 @@ impl Plan {
             .call(async |mut store| store.apply_network(request.clone()).await)
             .await?;
 
-        // Only a leader of release 0.1.0 leaves `counts_changes` unset.
-        if !planned.counts_changes && wanted.classes.iter().any(|class| !class.test.is_empty()) {
-            let message =
-                "the leader runs release 0.1.0, which drops class `test` keys; upgrade it first";
-            return Err(Failure::new(ExitKind::Refused, message));
-        }
-
-        let mut change = AppliedView {
-            left_out,
-            ..AppliedView::new(&planned, true)
-        };
-        let mut is_disruptive = !planned.changes.is_empty();
-        let mut is_uncertain = false;
-        if planned.unchanged {
-            change.differences = Some(Vec::new());
-        } else if let Some(old) = &active {
-            let new = require_valid(resolve_against(old, wanted));
-            match require_valid(Network::from_wire(old)).and_then(|old| Ok((old, new?))) {
-                Ok((old, new)) => {
-                    change.details = compare(&old, &new);
-                    change.differences = Some(
-                        change
-                            .details
-                            .iter()
-                            .map(|found| found.text.clone())
-                            .collect(),
-                    );
-                    match unserved::check(access, &old, &new).await {
-                        Ok(lines) => change.unserved = lines,
-                        Err(error) => {
-                            warnings.push(format!(
-                                "cannot check whether all clients will have a running frontend: {error}"
-                            ));
-                            is_uncertain = true;
-                        }
-                    }
-                    is_disruptive |= changes_server(&old, &new);
-                }
-                // Only a warning: the store has accepted the file, and its validation is authoritative.
-                Err(error) => {
-                    warnings.push(format!("cannot determine what will change: {error}"));
-                    is_uncertain = true;
-                }
-            }
-        }
-
-        if !planned.counts_changes
-            && change
-                .differences
-                .as_ref()
-                .is_some_and(|lines| !lines.is_empty())
-        {
-            warnings.push(OLD_LEADER_WARNING.to_owned());
-            is_uncertain = true;
-        }
-
-        is_disruptive |= !planned.renumbered.is_empty();
-        change.takes_leases = planned.takes_leases.unwrap_or(is_disruptive)
-            || is_uncertain
-            || !change.unserved.is_empty();
-        is_disruptive |= change.takes_leases;
-
-        warnings.extend(planned.warnings);
-        let file_warnings = [file.warnings.clone(), unseen_frontends(access, file).await].concat();
-        let based_on = active.map_or(0, |network| network.version);
-        Ok(Self {
-            change,
-            warnings,
-            file_warnings,
-            is_disruptive,
-            based_on,
+        let mut plan = Self {
+            change: NetworkChange {
+                changed: !planned.unchanged || planned.source_changed,
+                dry_run: true,
+                version: planned.version,
+                based_on: active.as_ref().map_or(0, |network| network.version),
+                differences: None,
+                effects: effects(&planned),
+                warnings,
+                disruptive: !planned.changes.is_empty() || !planned.renumbered.is_empty(),
+                left_out,
+                files: None,
+            },
+            takes_leases: planned.takes_leases(),
             request,
             reserved,
-        })
+        };
+
+        if planned.unchanged {
+            plan.change.differences = Some(Vec::new());
+        } else if let Some(old) = &active
+            && let Err(warning) = plan.compare(access, old, wanted).await
+        {
+            // Only a warning: the store has accepted the file, and its validation is authoritative.
+            plan.change.warnings.push(warning);
+            plan.takes_leases = true;
+        }
+        plan.change.disruptive |= plan.takes_leases;
+
+        let unseen = unseen_frontends(access, file).await;
+        let file_warnings = file.warnings.iter().chain(&unseen).map(ToString::to_string);
+        plan.change.warnings.extend(planned.warnings);
+        plan.change.warnings.extend(file_warnings);
+        Ok(plan)
+    }
+
+    /// Adds the differences, and the effects that the store does not report. Fails with the text of a warning.
+    async fn compare(
+        &mut self,
+        access: &StoreAccess,
+        active: &v1::Network,
+        wanted: v1::Network,
+    ) -> Result<(), String> {
+        let unknown = |error| format!("cannot determine what will change: {error}");
+        let old = require_valid(Network::from_wire(active)).map_err(unknown)?;
+        let new = require_valid(resolve_against(active, wanted)).map_err(unknown)?;
+        self.change.differences = Some(differences(&old, &new));
+        self.change.disruptive |= changes_server(&old, &new);
+
+        let unserved = unserved::check(access, &old, &new).await.map_err(|error| {
+            format!("cannot check whether all clients will have a running frontend: {error}")
+        })?;
+        self.takes_leases |= !unserved.is_empty();
+        self.change.effects.extend(unserved);
+        Ok(())
     }
 
     /// Applies the plan. If `confirmed_version` is set, fails unless that version is still active.
@@ -172,12 +156,16 @@ impl Plan {
         access: &StoreAccess,
         confirmed_version: Option<u64>,
         refuse_lease_loss: bool,
-    ) -> Result<AppliedView, Failure> {
+    ) -> Result<Applied, Failure> {
+        let mut change = self.change;
+        change.dry_run = false;
+
         // A second request would only add a record to the audit log.
-        if !self.change.is_changed() {
-            return Ok(AppliedView {
-                dry_run: false,
-                ..self.change
+        if !change.changed {
+            return Ok(Applied {
+                change,
+                late_warnings: Vec::new(),
+                waits: None,
             });
         }
 
@@ -191,28 +179,26 @@ impl Plan {
         let response = access
             .call(async |mut store| store.apply_network(request.clone()).await)
             .await?;
-        let v1::ApplyNetworkAnswer {
-            version,
-            unchanged,
-            source_changed,
-            mut warnings,
-            ..
-        } = response;
+        change.version = response.version;
+        change.changed = !response.unchanged || response.source_changed;
 
-        warnings.retain(|warning| !self.warnings.contains(warning));
-        let mut change = AppliedView {
-            version,
-            unchanged,
-            source_changed,
-            late_warnings: warnings,
-            dry_run: false,
-            ..self.change
+        let mut late_warnings = response.warnings;
+        late_warnings.retain(|warning| !change.warnings.contains(warning));
+        change.warnings.extend_from_slice(&late_warnings);
+
+        let waits = if self.reserved.is_empty() {
+            None
+        } else {
+            waits::after_change(&access.sticky(), self.reserved).await
         };
+        let pending = waits.as_deref().filter(|all| !all.is_empty());
+        change.warnings.extend(pending.map(waits::summary));
 
-        if !self.reserved.is_empty() {
-            change.waits = waits::after_change(&access.sticky(), self.reserved).await;
-        }
-        Ok(change)
+        Ok(Applied {
+            change,
+            late_warnings,
+            waits,
+        })
     }
 }
 

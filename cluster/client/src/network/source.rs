@@ -30,20 +30,14 @@ pub async fn fetch(
         .await
 }
 
-/// A version's files. Empty if it has none, or if the store runs an older release.
+/// A version's files. Empty if it has none.
 pub async fn stored(
     access: &StoreAccess,
     version: u64,
     stale: bool,
 ) -> Result<Vec<v1::SourceFile>, AdminError> {
     match fetch(access, version, stale).await {
-        Err(
-            AdminError::NotFound { .. }
-            | AdminError::Refused {
-                code: tonic::Code::Unimplemented,
-                ..
-            },
-        ) => Ok(Vec::new()),
+        Err(AdminError::NotFound { .. }) => Ok(Vec::new()),
         result => result.map(|source| source.files),
     }
 }

@@ -15,18 +15,9 @@ pub async fn fetch_version(
     stale: bool,
 ) -> Result<v1::Network, AdminError> {
     let request = v1::ShowNetworkRequest { stale, version };
-    let network = access
+    access
         .call(async |mut store| store.show_network(request).await)
-        .await?;
-
-    if version != 0 && network.version != version {
-        let message =
-            "the responding store node runs an older release that does not keep earlier versions";
-        return Err(AdminError::NotFound {
-            message: message.to_owned(),
-        });
-    }
-    Ok(network)
+        .await
 }
 
 /// A version as the text of a network file.

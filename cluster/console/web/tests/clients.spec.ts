@@ -67,7 +67,7 @@ test("the client page shows leases, history and a live trace, and offers lease a
   await runAction(page, "End quarantine", address);
   await expect(lease).not.toContainText("Quarantineindefinite");
   await runAction(page, "End lease", prefix);
-  expect((await site.admin("lease", prefix)).state).not.toBe("ACTIVE");
+  expect((await site.admin("lease", prefix)).state).not.toBe("active");
 });
 
 test("a client that gets no lease can be traced", async ({ page, site }) => {

@@ -95,7 +95,7 @@ test("draining and leadership transfer work from the overview, and drains are au
   await expect(box(page, "homes")).toContainText("fe-a drainedfe-b serving all clients");
   await runAction(page, "Undrain", "fe-a");
   await expect(box(page, "homes")).toContainText("NORMALfe-a serving all clients");
-  const drained = { role: "admin", subject: expect.stringContaining("fe-a") };
+  const drained = { record: { role: "admin", subject: expect.stringContaining("fe-a") } };
   expect(await site.admin("audit", "--filter", "call~DrainFrontend", "--filter", "role=admin")).toMatchObject([
     drained,
     drained,

@@ -22,14 +22,14 @@ test.beforeEach(async ({ page, site }) => {
 test("a link's leases can be browsed, filtered and exported, and one click reserves one", async ({ page, site }) => {
   const client = subscriber(23);
   const [address] = await bind(site, client);
-  await expect.poll(async () => (await site.admin("status")).leases.ACTIVE).toBeGreaterThan(600);
+  await expect.poll(() => site.activeLeases()).toBeGreaterThan(600);
   await search(page, "access");
   await go(page, "Leases of link access");
   await page.getByRole("combobox", { name: "Pool" }).selectOption("access-addresses");
   await page.getByRole("combobox", { name: "State" }).selectOption("active");
   await press(page, "Show leases");
-  const listed: { lease: string }[] = await site.admin("leases", "--pool", "access-addresses", "--state", "active");
-  const [all, shown] = [listed.map(({ lease }) => lease), page.locator("td:first-child")];
+  const listed: { address: string }[] = await site.admin("leases", "--pool", "access-addresses", "--state", "active");
+  const [all, shown] = [listed.map(({ address }) => address), page.locator("td:first-child")];
   await expect(shown).toHaveText(all.slice(0, 25));
   await screenshot(page, "leases");
   await press(page, "Next");
@@ -46,8 +46,8 @@ test("a link's leases can be browsed, filtered and exported, and one click reser
   await expect(page.getByText(`Reserved ${address} as host router-23`)).toBeVisible();
   await go(page, "Hosts");
   await expect(page.getByRole("row", { name: /^router-23/ })).toContainText(address);
-  expect(await site.admin("lease", address)).toMatchObject({ duid: duidOf(client), state: "ACTIVE" });
-  expect((await site.admin("audit", "--filter", "call~PutHosts")).at(-1)).toMatchObject({ name: "bob" });
+  expect(await site.admin("lease", address)).toMatchObject({ duid: duidOf(client), state: "active" });
+  expect((await site.admin("audit", "--filter", "call~PutHosts")).at(-1).record.name).toBe("bob");
 });
 
 test("hosts can be added, edited and removed, without silently taking a lease or losing an update", async ({

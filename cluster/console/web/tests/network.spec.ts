@@ -46,7 +46,7 @@ test("errors are shown inline, and the corrected file can be reviewed and applie
 });
 
 test("an edit that affects clients requires confirmation", async ({ page, site }) => {
-  await expect.poll(async () => (await site.admin("status")).leases.ACTIVE).toBeGreaterThan(0);
+  await expect.poll(() => site.activeLeases()).toBeGreaterThan(0);
   const before = (await site.admin("status")).network_version;
   await type(page, NETWORK.replace("1::1:0/112", "1::2:0/112"));
   await press(page, "Review");

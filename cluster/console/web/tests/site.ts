@@ -125,6 +125,11 @@ export class Site {
     return JSON.parse(await this.run("-c", "admin.toml", "--output", "json", ...args));
   }
 
+  async activeLeases() {
+    const counts: { state: string; count: number }[] = (await this.admin("status")).leases;
+    return counts.find(({ state }) => state === "active")?.count;
+  }
+
   write(name: string, content: string | Buffer): string {
     writeFileSync(join(this.dir, name), content, { mode: 0o600 });
     return join(this.dir, name);

@@ -58,13 +58,13 @@ export async function solicit(site: Site, client: Subscriber, link = "20010db800
 
 /** Solicits until the store has both leases. Returns the address and the prefix. */
 export async function bind(site: Site, client: Subscriber): Promise<[string, string]> {
-  let leases: { lease: string }[] = [];
+  let leases: { address: string }[] = [];
   await expect(async () => {
     await solicit(site, client);
     leases = await site.admin("leases", "--duid", duidOf(client), "--state", "active");
     expect(leases).toHaveLength(2);
   }).toPass({ timeout: 30_000 });
-  return leases.map(({ lease }) => lease) as [string, string];
+  return leases.map(({ address }) => address) as [string, string];
 }
 
 export const subscriber = (number: number): Subscriber => ({

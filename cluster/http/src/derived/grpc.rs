@@ -1,21 +1,16 @@
 //! Calls an RPC by its descriptor.
 
-use std::sync::LazyLock;
-
 use axum::http::uri::PathAndQuery;
 use leasehold_client::StoreAccess;
+use leasehold_client::json::DESCRIPTORS;
 use leasehold_proto_grpc::feed::CHUNK_LEN_MAX;
 use prost::Message;
-use prost_reflect::{DescriptorPool, DynamicMessage, MessageDescriptor, MethodDescriptor};
+use prost_reflect::{DynamicMessage, MessageDescriptor, MethodDescriptor};
 use tonic::client::Grpc;
 use tonic::codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
 use tonic::{Request, Response, Status, Streaming};
 
 use crate::problem::Problem;
-
-pub(super) static DESCRIPTORS: LazyLock<DescriptorPool> = LazyLock::new(|| {
-    DescriptorPool::decode(leasehold_proto::DESCRIPTORS).expect("compiled by the build")
-});
 
 /// Looks up an RPC such as `Admin/Status`.
 pub(super) fn method(name: &str) -> Option<MethodDescriptor> {

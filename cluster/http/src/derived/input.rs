@@ -2,13 +2,12 @@
 
 use std::net::Ipv6Addr;
 
+use leasehold_client::json::field::{Field, Form, NEVER, fields};
+use leasehold_client::json::resource;
 use leasehold_client::selectors::{parse_duid, parse_mac};
 use leasehold_proto::types::{Prefix, did_you_mean, parse_hex};
 use prost_reflect::{DynamicMessage, Kind, MessageDescriptor, Value as Proto};
 use serde_json::Value;
-
-use super::field::{Field, Form, NEVER, fields};
-use super::resource;
 
 pub(super) fn unknown_field(name: &str, known: &[&str]) -> String {
     format!(

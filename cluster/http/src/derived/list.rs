@@ -4,6 +4,8 @@
 
 use axum::Json;
 use axum::response::{IntoResponse, Response};
+use leasehold_client::json::field::{Field, fields};
+use leasehold_client::json::{output, schema};
 use leasehold_common::bytes::hex;
 use leasehold_proto::types::parse_hex;
 use prost::Message;
@@ -12,9 +14,8 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::field::{Field, fields};
+use super::grpc;
 use super::rpc::Rpc;
-use super::{grpc, output, schema};
 use crate::call::{self, Call, LIMIT_MAX};
 use crate::problem::Problem;
 use crate::route::{JSON, Route};

@@ -5,11 +5,12 @@ use std::sync::Arc;
 
 use axum::Json;
 use axum::response::{IntoResponse, Response};
+use leasehold_client::json::field::{Field, Form, fields};
+use leasehold_client::json::{output, schema};
 use prost_reflect::{DynamicMessage, FieldDescriptor, MethodDescriptor};
 use serde_json::{Map, Value, json};
 
-use super::field::{Field, Form, fields};
-use super::{grpc, input, output, schema};
+use super::{grpc, input};
 use crate::call::Call;
 use crate::problem::Problem;
 use crate::route::{JSON, Route, path_parameter};

@@ -1,9 +1,9 @@
 //! The route of each RPC that needs no handler of its own.
 
+use leasehold_client::json::field::NEVER;
 use leasehold_config::address::peer_address;
 use serde_json::Value;
 
-use super::field::NEVER;
 use super::rpc::{Query, rpc};
 use super::streams::{self, BYTES, BackupQuery, EVENTS};
 use crate::route::Route;

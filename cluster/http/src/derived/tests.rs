@@ -1,9 +1,10 @@
+use leasehold_client::json::field::{Form, NEVER, fields};
+use leasehold_client::json::{DESCRIPTORS, output, schema};
 use prost_reflect::{DynamicMessage, Kind, MessageDescriptor};
 use serde_json::{Value, json};
 
-use super::field::{Form, NEVER, fields};
-use super::grpc::{DESCRIPTORS, method};
-use super::{input, output, schema, table};
+use super::grpc::method;
+use super::{input, table};
 
 #[test]
 fn every_administrative_rpc_has_a_route() {
@@ -65,7 +66,7 @@ fn forms_agree_with_the_comments() {
             };
             assert!(
                 is_right,
-                "{} is not {:?}; see derived/forms.rs",
+                "{} is not {:?}; see json/forms.rs",
                 field.proto.full_name(),
                 field.form
             );

@@ -1,11 +1,13 @@
 //! Reads one pool, frontend or store node, in the form that its derived list has.
 
 use axum::Json;
+use leasehold_client::json::{Timed, Wire};
 use leasehold_client::model::pool_named;
 use leasehold_proto::v1;
+use leasehold_store_formats::wall_clock::WallClock;
+use serde_json::{Value, json};
 
 use crate::call::{Call, Stale};
-use crate::derived::Wire;
 use crate::problem::Problem;
 use crate::route::Route;
 
@@ -37,7 +39,7 @@ fn missing(call: &Call, what: &str) -> Problem {
     ))
 }
 
-async fn pool(call: Call) -> Result<Json<serde_json::Value>, Problem> {
+async fn pool(call: Call) -> Result<Json<Value>, Problem> {
     let request = v1::ListPoolsRequest {
         stale: call.query::<Stale>()?.stale,
     };
@@ -47,7 +49,11 @@ async fn pool(call: Call) -> Result<Json<serde_json::Value>, Problem> {
         .await?;
 
     let pool = pool_named(&response.pools, call.path()).ok_or_else(|| missing(&call, "pool"))?;
-    Ok(Json(Wire(pool).at(response.cluster_time_ms)))
+    let clock = WallClock::of_response(&[], response.cluster_time_ms, 0);
+    Ok(Json(json!(Timed {
+        message: &pool,
+        clock: &clock
+    })))
 }
 
 async fn frontend(call: Call) -> Result<Json<Wire<v1::FrontendInfo>>, Problem> {

@@ -1,10 +1,10 @@
 //! Adds and retires frontends. The other actions are single RPCs, so their routes are derived.
 
 use axum::Json;
-use leasehold_client::membership;
+use leasehold_client::membership::{self, FrontendChange};
 use leasehold_proto::types::FrontendId;
 use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 
 use crate::call::Call;
 use crate::problem::Problem;
@@ -46,14 +46,6 @@ struct RetireQuery {
     confirm: bool,
     /// Does not wait for the ranges of a frontend that is down.
     allow_down: bool,
-}
-
-#[derive(Default, JsonSchema, Serialize)]
-struct FrontendChange {
-    changed: bool,
-    /// What is outstanding. Empty once the change is complete.
-    waits_for: String,
-    warnings: Vec<String>,
 }
 
 async fn add(call: Call) -> Result<Json<FrontendChange>, Problem> {

@@ -5,8 +5,8 @@ use axum::http::StatusCode;
 use axum::http::header::{ETAG, IF_MATCH, IF_NONE_MATCH};
 use axum::response::IntoResponse;
 use leasehold_client::StoreAccess;
-use leasehold_client::hosts::waits::{WaitView, after_change};
-use leasehold_client::hosts::{host_warnings, notation, set_value};
+use leasehold_client::hosts::waits::{self, after_change};
+use leasehold_client::hosts::{host_warnings, notation, resources, set_value};
 use leasehold_client::model::HostReservation;
 use leasehold_client::selectors::parse_mac;
 use leasehold_common::bytes::hex;
@@ -96,23 +96,6 @@ pub fn read_host(body: &[u8], definitions: &[v1::OptionDefinition]) -> Result<v1
     to_wire(host, &mut notation, &name)
 }
 
-/// Converts the store's hosts to the form that this API shows.
-pub(super) async fn resources(
-    access: &StoreAccess,
-    stale: bool,
-    found: Vec<v1::HostInfo>,
-) -> Result<Vec<HostReservation>, Problem> {
-    let has_options = found
-        .iter()
-        .flat_map(|info| &info.host)
-        .any(|host| host.options.is_some());
-    let notation = notation_for(access, stale, has_options).await?;
-    Ok(found
-        .into_iter()
-        .map(|info| HostReservation::new(&notation, info))
-        .collect())
-}
-
 fn to_wire(
     mut given: HostReservation,
     notation: &mut HostNotation,
@@ -154,18 +137,6 @@ fn to_wire(
 }
 
 /// Only options need the network configuration, which can be several megabytes.
-async fn notation_for(
-    access: &StoreAccess,
-    stale: bool,
-    has_options: bool,
-) -> Result<HostNotation, Problem> {
-    Ok(if has_options {
-        notation(access, stale).await?
-    } else {
-        HostNotation::new(&[])
-    })
-}
-
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(default)]
 struct ListQuery {
@@ -239,11 +210,10 @@ async fn list(call: Call) -> Result<impl IntoResponse, Problem> {
     while next_cursor.is_none()
         && let Some(from) = request.from.clone()
     {
-        let mut page = call
+        let page = call
             .access
             .call(async |mut store| store.list_hosts(request.clone()).await)
             .await?;
-        page.hosts.retain(|info| request.selects(info));
 
         let mut hosts = page
             .hosts
@@ -377,7 +347,7 @@ impl HostOutcome {
 
         let waits = after_change(access, answer.waiting).await;
         let warnings = match waits {
-            Some(waits) => waits.iter().map(WaitView::line).collect(),
+            Some(waits) => waits.iter().map(|wait| waits::line(&wait.0)).collect(),
             None => {
                 vec!["the change may not be in effect yet; see /v1/reservation-waits".to_owned()]
             }
@@ -407,7 +377,11 @@ struct PutQuery {
 async fn put(call: Call) -> Result<impl IntoResponse, Problem> {
     let PutQuery { allow_lease_loss } = call.query()?;
     let given = call.json::<HostReservation>()?;
-    let mut notation = notation_for(&call.access, false, !given.options.is_null()).await?;
+    let mut notation = if given.options.is_null() {
+        HostNotation::new(&[])
+    } else {
+        notation(&call.access, false).await?
+    };
     let host =
         to_wire(given, &mut notation, call.path()).map_err(|why| Problem::invalid(reword(&why)))?;
 

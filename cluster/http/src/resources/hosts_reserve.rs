@@ -2,6 +2,7 @@
 
 use axum::Json;
 use axum::response::IntoResponse;
+use leasehold_client::hosts::resources;
 use leasehold_client::lease;
 use leasehold_client::model::HostReservation;
 use schemars::JsonSchema;
@@ -49,6 +50,6 @@ async fn reserve(call: Call) -> Result<impl IntoResponse, Problem> {
     let stored = Vec::from_iter(hosts::find(access, &name, false).await?);
     Ok(Json(ReservedLease {
         outcome,
-        host: hosts::resources(access, false, stored).await?.pop(),
+        host: resources(access, false, stored).await?.pop(),
     }))
 }

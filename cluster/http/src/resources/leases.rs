@@ -8,9 +8,8 @@ use futures::stream;
 use leasehold_client::hosts::spreadsheet_cell;
 use leasehold_client::lease::{self, parse_quarantine_ms};
 use leasehold_client::selectors::{parse_duid, parse_mac, parse_with_length};
-use leasehold_model::search::{Field, Identifiers, Needle};
 use leasehold_proto::types::Prefix;
-use leasehold_proto::{convert, v1};
+use leasehold_proto::v1;
 use leasehold_store_formats::lease::ClientLease;
 use schemars::JsonSchema;
 use serde::de::IntoDeserializer;
@@ -223,50 +222,20 @@ async fn list(call: Call) -> Result<impl IntoResponse, Problem> {
     })?;
     let request = v1::ListLeasesRequest {
         after: after.map(Into::into),
+        // One lease more than the limit shows whether there is another page.
+        limit: u32::try_from(limit + 1).unwrap_or(0),
         ..selection(&call)?
     };
 
-    let mac = (!request.mac.is_empty()).then(|| Needle::only(Field::Mac, &request.mac));
-    let is_wanted = |info: &v1::LeaseInfo| {
-        let prefix = info
-            .lease
-            .as_ref()
-            .and_then(|lease| convert::prefix(lease.prefix.as_ref()?).ok());
-        prefix > after
-            && request.selects(info)
-            && mac
-                .as_ref()
-                .is_none_or(|mac| mac.matches_exactly(&Identifiers::of_info(info)))
-    };
-
-    let read = async |sent_max| {
-        let request = v1::ListLeasesRequest {
-            limit: sent_max,
-            ..request.clone()
-        };
-        let page = call.access.call(async |mut store| {
-            let mut stream = store.list_leases(request.clone()).await?.into_inner();
-            let mut items = Vec::new();
-            let mut sent = 0;
-            while let Some(info) = stream.message().await?
-                && items.len() <= limit
-            {
-                sent += 1;
-                if is_wanted(&info) {
-                    items.push(ClientLease::from(&info));
-                }
-            }
-            Ok(tonic::Response::new((items, sent)))
-        });
-        page.await
-    };
-
-    // One lease more than the limit shows whether there is another page.
-    let (mut items, sent) = read(u32::try_from(limit + 1).unwrap_or(0)).await?;
-    // Older releases ignore some filters, and so reach the limit too early. Ask them again without a limit.
-    if items.len() < sent {
-        (items, _) = read(0).await?;
-    }
+    let page = call.access.call(async |mut store| {
+        let mut stream = store.list_leases(request.clone()).await?.into_inner();
+        let mut items = Vec::new();
+        while let Some(info) = stream.message().await? {
+            items.push(ClientLease::from(&info));
+        }
+        Ok(tonic::Response::new(items))
+    });
+    let mut items = page.await?;
 
     let next_cursor = (items.len() > limit).then(|| call::cursor(&items[limit - 1].address));
     items.truncate(limit);
@@ -292,22 +261,11 @@ async fn list(call: Call) -> Result<impl IntoResponse, Problem> {
 }
 
 async fn export(call: Call) -> Result<impl IntoResponse, Problem> {
-    let request = selection(&call)?;
-    let rows = stream::try_unfold(
-        (call.access.pages(&request), request),
-        |(mut pages, request)| async move {
-            let page = pages.next().await;
-            page.map(|page| {
-                let rows = page?
-                    .leases
-                    .iter()
-                    .filter(|info| request.selects(info))
-                    .map(cells)
-                    .collect();
-                Some((rows, (pages, request)))
-            })
-        },
-    );
+    let pages = call.access.pages(&selection(&call)?);
+    let rows = stream::try_unfold(pages, |mut pages| async move {
+        let page = pages.next().await;
+        page.map(|page| Some((page?.leases.iter().map(cells).collect(), pages)))
+    });
     spreadsheet::download("leases.csv", COLUMNS, rows).await
 }
 

@@ -6,13 +6,14 @@ use axum::Json;
 use axum::response::IntoResponse;
 use leasehold_client::links;
 use leasehold_client::model::Link;
+use leasehold_client::network::NetworkChange;
 use leasehold_config::parser::check_upload_size;
 use leasehold_config::{edit_link, written_link};
 use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
-use super::network_change::{Draft, Edit, NetworkChange, Source, apply, change_route};
+use super::network_change::{Draft, Edit, Source, apply, change_route};
 use crate::call::{Call, Page, Stale, blocking, cursor, limit, position};
 use crate::problem::Problem;
 use crate::route::Route;

@@ -6,7 +6,8 @@ use axum::Json;
 use axum::response::{IntoResponse, Response};
 use leasehold_client::StoreAccess;
 use leasehold_client::network::{
-    active_network, as_file, fetch_version, require_valid, source_files, stored_source,
+    NetworkChange, NetworkFile, active_network, as_file, fetch_version, require_valid,
+    source_files, stored_source,
 };
 use leasehold_config::parser::{Checked, check_upload_size, is_json, uploaded_text};
 use leasehold_config::{
@@ -20,8 +21,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 
 use super::network_change::{
-    Draft, NetworkChange, NetworkFile, PROBLEMS_MAX, Source, Tag, apply, change_route, differences,
-    invalid_file, resolve,
+    Draft, PROBLEMS_MAX, Source, Tag, apply, change_route, differences, invalid_file, resolve,
 };
 use crate::call::{Call, Stale, blocking};
 use crate::problem::Problem;

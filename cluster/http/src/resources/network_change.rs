@@ -5,7 +5,8 @@ use axum::Json;
 use axum::http::{HeaderName, StatusCode, header};
 use leasehold_client::StoreAccess;
 use leasehold_client::network::{
-    Plan, active_network, as_text, fetch_version, keep_joined, stored_source, view,
+    NetworkChange, NetworkFile, Plan, active_network, as_text, fetch_version, keep_joined,
+    stored_source,
 };
 use leasehold_common::exit::Failure;
 use leasehold_config::parser::Checked;
@@ -16,7 +17,7 @@ use leasehold_model::network::Network;
 use leasehold_proto::v1;
 use prost::Message;
 use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 use sha2::{Digest, Sha256};
 use tokio::sync::Mutex;
 
@@ -29,23 +30,6 @@ use crate::route::Route;
 const ATTEMPTS_MAX: u32 = 20;
 /// Later errors often follow from the first ones and would bury them.
 pub(super) const PROBLEMS_MAX: usize = 200;
-
-#[derive(Deserialize, JsonSchema, Serialize)]
-#[serde(deny_unknown_fields)]
-pub(super) struct NetworkFile {
-    /// Relative to the main file's directory.
-    pub(super) name: String,
-    pub(super) text: String,
-}
-
-impl NetworkFile {
-    pub(super) fn list(files: Vec<v1::SourceFile>) -> Vec<Self> {
-        files
-            .into_iter()
-            .map(|v1::SourceFile { name, text }| Self { name, text })
-            .collect()
-    }
-}
 
 /// The files that describe a version.
 pub(super) struct Source {
@@ -96,13 +80,10 @@ async fn earlier_source(
     stale: bool,
 ) -> Result<Vec<v1::SourceFile>, Problem> {
     let request = v1::ListNetworkVersionsRequest { stale };
-    let versions = match access
+    let versions = access
         .call(async |mut store| store.list_network_versions(request).await)
-        .await
-    {
-        Err(error) if error.code() == tonic::Code::Unimplemented => Vec::new(),
-        response => response?.versions,
-    };
+        .await?
+        .versions;
 
     for info in versions.iter().rev() {
         let files = stored_source(access, info.version, stale).await?;
@@ -258,26 +239,6 @@ struct ChangeQuery {
     only: Option<String>,
 }
 
-#[derive(JsonSchema, Serialize)]
-pub(super) struct NetworkChange {
-    /// Whether the configuration or its source text changes.
-    changed: bool,
-    dry_run: bool,
-    /// The version that is active, or would be.
-    version: u64,
-    /// The version that it replaces, or 0.
-    based_on: u64,
-    /// One sentence per change. Null for the first network.
-    differences: Option<Vec<String>>,
-    /// What clients will notice.
-    effects: Vec<String>,
-    warnings: Vec<String>,
-    /// Whether the change requires `allow_lease_loss`.
-    disruptive: bool,
-    /// The edited source, in a dry run for a link or for options.
-    files: Option<Vec<NetworkFile>>,
-}
-
 /// A valid network that a request wants to apply.
 pub(super) struct Draft {
     pub(super) file: Checked<NetworkConfig>,
@@ -401,7 +362,7 @@ async fn attempt(
         query.only.as_deref(),
         query.note.clone().unwrap_or(note),
     );
-    let Some(plan) = unless_outdated(plan.await)? else {
+    let Some(mut plan) = unless_outdated(plan.await)? else {
         return Ok(None);
     };
 
@@ -413,51 +374,36 @@ async fn attempt(
     }
 
     if edit.is_none() {
-        check_existence(call, "the network", plan.based_on > 0)?;
+        check_existence(call, "the network", plan.change.based_on > 0)?;
     }
 
-    warnings.extend(plan.warnings.iter().cloned());
-    warnings.extend(
-        plan.file_warnings
-            .iter()
-            .take(PROBLEMS_MAX)
-            .map(ToString::to_string),
-    );
-    let mut change = NetworkChange {
-        changed: plan.change.is_changed(),
-        dry_run: query.dry_run,
-        version: plan.change.version,
-        based_on: plan.based_on,
-        differences: plan.change.differences.clone(),
-        effects: view::effects(&plan.change).collect(),
-        warnings,
-        disruptive: plan.is_disruptive,
-        files,
-    };
+    warnings.extend(plan.change.warnings.drain(..).take(PROBLEMS_MAX));
+    plan.change.warnings = warnings;
+    plan.change.files = files;
+    carry_out(access, query, plan).await
+}
 
+/// Returns `None` if the network has changed since the plan was made.
+async fn carry_out(
+    access: &StoreAccess,
+    query: &ChangeQuery,
+    plan: Plan,
+) -> Result<Option<NetworkChange>, Problem> {
     if query.dry_run {
-        return Ok(Some(change));
+        return Ok(Some(plan.change));
     }
-    if change.disruptive && !query.allow_lease_loss {
+    if plan.change.disruptive && !query.allow_lease_loss {
         let detail = "clients would lose their leases or their server. Nothing was changed; review the change \
                       with dry_run=true, and add allow_lease_loss=true if this is intended";
         return Err(Problem::new(StatusCode::CONFLICT, "lease_loss", detail)
-            .with("effects", change.effects));
+            .with("effects", plan.change.effects));
     }
 
+    let based_on = plan.change.based_on;
     let applied = plan
-        .apply(access, Some(change.based_on), !query.allow_lease_loss)
+        .apply(access, Some(based_on), !query.allow_lease_loss)
         .await;
-    let Some(applied) = unless_outdated(applied)? else {
-        return Ok(None);
-    };
-
-    change.warnings.extend(applied.late_notes());
-    Ok(Some(NetworkChange {
-        changed: applied.is_changed(),
-        version: applied.version,
-        ..change
-    }))
+    Ok(unless_outdated(applied)?.map(|applied| applied.change))
 }
 
 /// Omits the warnings, which would hide the reason for the refusal.

@@ -4,13 +4,14 @@ use std::borrow::Cow;
 
 use axum::Json;
 use axum::response::IntoResponse;
+use leasehold_client::network::NetworkChange;
 use leasehold_config::parser::check_upload_size;
 use leasehold_config::{edit_options, written_options};
 use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
-use super::network_change::{Draft, Edit, NetworkChange, Source, apply, change_route};
+use super::network_change::{Draft, Edit, Source, apply, change_route};
 use crate::call::{Call, Stale, blocking};
 use crate::problem::Problem;
 use crate::route::Route;

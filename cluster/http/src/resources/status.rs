@@ -1,14 +1,11 @@
 //! The state of the cluster, with the health model's findings.
 
 use axum::Json;
-use leasehold_client::health::{self, Finding, Snapshot};
-use leasehold_proto::v1;
+use leasehold_client::health::Snapshot;
+use leasehold_client::model::Status;
 use leasehold_proto_grpc::identity::Role;
-use schemars::JsonSchema;
-use serde::Serialize;
 
 use crate::call::{Call, Stale};
-use crate::derived::Wire;
 use crate::problem::Problem;
 use crate::route::Route;
 
@@ -25,14 +22,6 @@ pub(super) fn routes() -> Vec<Route> {
     ]
 }
 
-#[derive(JsonSchema, Serialize)]
-struct Status {
-    #[serde(flatten)]
-    status: Wire<v1::StatusAnswer>,
-    /// The problems, most urgent first.
-    findings: Vec<Finding>,
-}
-
 async fn get(call: Call) -> Result<Json<Status>, Problem> {
     let mut cluster = Snapshot::fetch(&call.access, call.query::<Stale>()?.stale).await?;
 
@@ -46,8 +35,5 @@ async fn get(call: Call) -> Result<Json<Status>, Problem> {
         cluster.profile.clear();
     }
 
-    Ok(Json(Status {
-        findings: health::assess(&cluster),
-        status: Wire(cluster.status),
-    }))
+    Ok(Json(cluster.into()))
 }

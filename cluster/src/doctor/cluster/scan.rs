@@ -159,7 +159,10 @@ impl ClusterScan {
                 node.reachable = self.response_from(&node.name).is_some();
             }
             let mut seen = BTreeSet::new();
-            let warnings = self.responses.iter().flat_map(NodeResponse::warnings);
+            let warnings = self
+                .responses
+                .iter()
+                .flat_map(|response| response.status.coded_warnings.clone());
             status.coded_warnings = warnings
                 .filter(|warning| seen.insert(warning.text.clone()))
                 .collect();
@@ -210,10 +213,6 @@ impl ClusterScan {
 }
 
 impl NodeResponse {
-    fn warnings(&self) -> Vec<v1::Warning> {
-        v1::Warning::received(&self.status.coded_warnings, &self.status.warnings).collect()
-    }
-
     pub(super) fn is_leader(&self) -> bool {
         self.status.node == self.status.leader
     }

@@ -58,8 +58,9 @@ fn operator_ends_a_lease_and_the_audit_log_survives_a_crash() {
     );
     let ended = as_otto(&cluster, &["lease", "end", &address]);
     assert!(
-        ended["state"] == "ABANDONED"
-            && ended["quarantine_for_ms"].as_i64() >= ended["valid_for_ms"].as_i64(),
+        ended["state"] == "abandoned"
+            && ended["quarantine_until"].as_str().unwrap()
+                >= ended["valid_until"].as_str().unwrap(),
         "{ended}"
     );
     until(&mut cluster, "another address for its client", |cluster| {
@@ -78,10 +79,12 @@ fn operator_ends_a_lease_and_the_audit_log_survives_a_crash() {
         &["lease", "quarantine", &address, "--for", "ever"],
     );
     assert!(
-        endless["in_quarantine"] == true && endless["quarantine_for_ms"].is_null(),
+        endless["in_quarantine"] == true && endless["quarantine_until"].is_null(),
         "{endless}"
     );
-    assert!(as_otto(&cluster, &["lease", "unquarantine", &address])["quarantine_for_ms"].is_i64());
+    assert!(
+        as_otto(&cluster, &["lease", "unquarantine", &address])["quarantine_until"].is_string()
+    );
     assert_eq!(
         admin_with(&cluster, &otto, &["frontend", "retire", "fe-b"])
             .status
@@ -124,7 +127,8 @@ fn operator_ends_a_lease_and_the_audit_log_survives_a_crash() {
         .as_array()
         .unwrap()
         .iter()
-        .filter(|call| call["result"] != "unknown")
+        .map(|item| &item["record"])
+        .filter(|call| call["result"] != "")
         .collect();
     let mut entries: Vec<String> = calls.iter().map(|call| describe(call)).collect();
     // Followers also deny calls, but record that only in their log.

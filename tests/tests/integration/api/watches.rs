@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::process::Command;
 
 use leasehold_load::local::LocalCluster;
-use leasehold_tests::cluster::{active_leases, binary, start_serving};
+use leasehold_tests::cluster::{active_count, active_leases, binary, start_serving};
 use serde_json::Value;
 
 use super::{BackgroundProcess, size};
@@ -48,14 +48,14 @@ fn watches_deliver_each_change_once_across_leader_failures() {
     until(&mut cluster, "the last changes", |_| {
         let pool = records(&pools)
             .into_iter()
-            .rfind(|pool| pool["pool"] == "addresses")
+            .rfind(|pool| pool["name"] == "addresses")
             .unwrap_or_default();
         let seen = (
             records(&events).len(),
             records(&leases).len(),
-            pool["leases"]["ACTIVE"].clone(),
+            active_count(&pool),
         );
-        (seen.0 >= last_event && seen.1 >= held.len() && seen.2 == held.len())
+        (seen.0 >= last_event && seen.1 >= held.len() && seen.2 == Some(held.len() as u64))
             .then_some(())
             .ok_or(format!("{seen:?}"))
     });
@@ -69,7 +69,7 @@ fn watches_deliver_each_change_once_across_leader_failures() {
     let mut revisions = BTreeMap::<_, Vec<_>>::new();
     for change in &seen {
         let lease_revisions = revisions
-            .entry(change["lease"].as_str().unwrap())
+            .entry(change["resource"]["address"].as_str().unwrap())
             .or_default();
         assert!(
             !lease_revisions.contains(&&change["revision"]),

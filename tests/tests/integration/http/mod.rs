@@ -6,6 +6,7 @@ mod network;
 mod proxies;
 mod resources;
 mod routes;
+mod same_json;
 mod server;
 mod sign_on;
 pub(crate) mod site;

@@ -99,7 +99,7 @@ fn a_lease_has_one_shape(site: &mut Site, api: &Client, endpoint: &Endpoint) -> 
         admin_json(
             &site.cluster,
             &["leases", "--filter", &format!("address={address}")]
-        )[0]["resource"],
+        )[0],
         listed
     );
     let mut changes = std::iter::from_fn(|| watch.next_event())
@@ -173,7 +173,7 @@ fn pools_links_frontends_and_nodes_are_read_by_name(site: &Site, api: &Client) {
             assert_includes(all.as_array().unwrap().last().unwrap(), &expected);
         }
     }
-    let node = admin_json(&site.cluster, &["nodes"])[0]["resource"].take();
+    let node = admin_json(&site.cluster, &["nodes"])[0].take();
     assert_eq!(
         api.get("/v1/nodes/store-1").expect(200)["raft_id"],
         node["raft_id"]
@@ -218,7 +218,7 @@ fn reserving_a_clients_own_address_takes_effect_at_once(site: &Site, api: &Clien
         json!([host])
     );
     assert_eq!(
-        admin_json(&site.cluster, &["hosts", "--mac", MAC])["hosts"][0]["resource"],
+        admin_json(&site.cluster, &["hosts", "--mac", MAC])["hosts"][0],
         host
     );
     assert_eq!(api.get("/v1/hosts/OTHER").expect(200)["state"], "in_effect");

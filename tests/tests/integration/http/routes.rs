@@ -97,10 +97,13 @@ fn watches_resume_on_another_node(site: &Site, api: &Client) {
     };
     let mut changes = std::iter::from_fn(|| leases.next_event());
     let seen = changes
-        .find(|event| event.data["leases"][0]["prefix"] == "2001:db8:1::80")
+        .find(|event| event.data["leases"][0]["resource"]["address"] == "2001:db8:1::80")
         .unwrap();
     let next = resume(&seen.id, "/v1/watch/leases").next_event().unwrap();
-    assert_eq!(next.data["leases"][0]["prefix"], "2001:db8:1::82");
+    assert_eq!(
+        next.data["leases"][0]["resource"]["address"],
+        "2001:db8:1::82"
+    );
 
     let seen = events.next_event().unwrap();
     api.post("/v1/frontends/fe-b/undrain", &json!({}))

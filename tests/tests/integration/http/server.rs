@@ -269,6 +269,6 @@ fn a_token_is_created_only_if_missing() {
     for (role, is_new) in [("viewer", true), ("viewer", false), ("admin", true)] {
         let line = format!("token create --api --if-missing --name crm --role {role}");
         let created = admin_json(&site.cluster, &Vec::from_iter(line.split(' ')));
-        assert_eq!(created["token"].is_string(), is_new, "{created}");
+        assert_eq!(created["token"] != "", is_new, "{created}");
     }
 }

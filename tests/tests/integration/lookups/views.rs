@@ -58,7 +58,7 @@ fn answers_are_shown_by_line_or_mac_address() {
         "interface_id": "olt/1", "remote_id": null, "subscriber_id": null,
     });
     assert_eq!(
-        admin_json(cluster, &["host", "show", "olt/1"])["resource"]["client"],
+        admin_json(cluster, &["host", "show", "olt/1"])["client"],
         client
     );
 

@@ -71,7 +71,8 @@ impl Site {
         }
         until("all leases in the store", || {
             let leases = self.list(&["leases", "--state", "active"]);
-            let address = |lease: &Value| lease["lease"].as_str()?.split('/').next()?.parse().ok();
+            let address =
+                |lease: &Value| lease["address"].as_str()?.split('/').next()?.parse().ok();
             let recorded: BTreeSet<Ipv6Addr> = leases.iter().filter_map(address).collect();
             let held = outcomes.iter().flat_map(|outcome| &outcome.held);
             match held

@@ -89,8 +89,8 @@ fn joined_nodes_renew_and_outlive_the_only_node_in_their_files() {
     site.join_frontend("20s");
     let network = site.path("network.toml");
     assert_eq!(
-        site.admin_json(&["network", "apply", network.to_str().unwrap()])["unchanged"],
-        true
+        site.admin_json(&["network", "apply", network.to_str().unwrap()])["differences"],
+        serde_json::json!([])
     );
     site.admin_json(&["network", "diff", "--exit-code", network.to_str().unwrap()]);
     site.under_load("joining and renewal", |site| {

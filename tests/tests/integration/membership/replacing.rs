@@ -43,7 +43,7 @@ impl Site {
     fn declarations(&self) -> Vec<bool> {
         let all = self.list(&["frontends"]);
         let own = all.iter().filter(|session| session["name"] == "fe-a");
-        own.map(|session| session["declared_down"] == true)
+        own.map(|session| session["state"] == "declared_down")
             .collect()
     }
 
@@ -154,7 +154,7 @@ fn withheld_space_is_shown_and_can_be_freed_after_the_replacement() {
     let before = site.withheld();
     assert_eq!(before["count"], site.list(&["pools"])[0]["granted"]);
     assert!(
-        before["if_declared_ms"].as_i64() < before["for_ms"].as_i64(),
+        before["until_if_declared"].as_str().unwrap() < before["until"].as_str().unwrap(),
         "{before}"
     );
 
@@ -169,7 +169,8 @@ fn withheld_space_is_shown_and_can_be_freed_after_the_replacement() {
 
     site.try_run(DECLARE).unwrap();
     let after = site.withheld();
-    assert_eq!(after["for_ms"], after["if_declared_ms"]);
+    assert!(after["until"].is_string(), "{after}");
+    assert_eq!(after["until"], after["until_if_declared"]);
 
     // The running process is never declared down.
     check_contains(

@@ -249,9 +249,11 @@ impl Site {
 
     pub(super) fn add(&mut self, name: &str) {
         let address = self.start_new(name, &["store-1"]);
-        assert_eq!(
-            self.admin_json(&["nodes", "add", name, &address])["done"],
-            "votes"
+        let change = self.admin_json(&["nodes", "add", name, &address]);
+        let mut nodes = change["nodes"].as_array().unwrap().iter();
+        assert!(
+            nodes.any(|node| node["name"] == name && node["role"] != "learner"),
+            "{change}"
         );
     }
 
@@ -319,7 +321,7 @@ impl Site {
         until(&format!("service by {name}"), || {
             let all = self.try_admin(&["frontends"])?;
             let serves =
-                |f: &Value| f["name"] == name && f["live"] == true && f["ranges_granted"] != 0;
+                |f: &Value| f["name"] == name && f["state"] == "up" && f["ranges_granted"] != 0;
             if all.as_array().unwrap().iter().any(serves) {
                 Ok(())
             } else {
@@ -373,7 +375,8 @@ impl Site {
     /// Checks the names of the members. A learner's is followed by `?`.
     pub(super) fn expect_members(&self, expected: &[&str]) {
         let name = |node: &Value| {
-            assert!(node["raft_id"].as_u64().unwrap() < 1 << 53, "{node}");
+            let raft_id: u64 = node["raft_id"].as_str().unwrap().parse().unwrap();
+            assert!(raft_id < 1 << 53, "{node}");
             format!(
                 "{}{}",
                 node["name"].as_str().unwrap(),

@@ -1,4 +1,5 @@
-//! The HTTP API keeps the routes, parameters and fields of each release, and requires nothing new from their clients.
+//! The HTTP API keeps the routes, parameters and fields of the previous release, except deprecated ones, and
+//! requires nothing new from its clients.
 
 use std::collections::BTreeSet;
 
@@ -45,18 +46,41 @@ fn flatten(path: &str, value: &Value, lines: &mut BTreeSet<String>) {
     }
 }
 
+/// The document without its deprecated fields, and without the schemas that only those use.
+fn without_deprecated(document: &Value) -> Value {
+    let mut kept = document.clone();
+    let schemas = kept["components"]["schemas"].as_object_mut().unwrap();
+    schemas.values_mut().for_each(remove_deprecated_fields);
+
+    let before = document.to_string();
+    let after = kept.to_string();
+    let schemas = kept["components"]["schemas"].as_object_mut().unwrap();
+    schemas.retain(|name, _| {
+        let reference = format!("\"#/components/schemas/{name}\"");
+        after.contains(&reference) || !before.contains(&reference)
+    });
+    kept
+}
+
+fn remove_deprecated_fields(schema: &mut Value) {
+    let Some(fields) = schema.get_mut("properties").and_then(Value::as_object_mut) else {
+        return;
+    };
+    fields.retain(|_, field| field["deprecated"] != true);
+
+    let kept = fields.clone();
+    if let Some(required) = schema.get_mut("required").and_then(Value::as_array_mut) {
+        required.retain(|name| kept.contains_key(name.as_str().unwrap()));
+    }
+}
+
 fn breaking_changes(old: &Value, new: &Value) -> Vec<String> {
-    let [old, new] = [old, new].map(|document| {
+    let [old, new] = [&without_deprecated(old), new].map(|document| {
         let mut lines = BTreeSet::new();
         flatten("", document, &mut lines);
         lines
     });
-    // Release 0.3.0 declared defaults that it refused, and a schema that generators reject.
-    let is_mistake = |line: &str| {
-        line.contains(" query:") && line.ends_with(" default \"\"")
-            || line.ends_with(" schema true")
-    };
-    let removed = old.difference(&new).filter(|line| !is_mistake(line));
+    let removed = old.difference(&new);
     let mut changes = Vec::from_iter(removed.map(|line| format!("removed or changed:{line}")));
     for line in new.difference(&old) {
         let Some((owner, value)) = line.rsplit_once(" required ") else {
@@ -94,6 +118,7 @@ fn breaking_changes_are_told_from_additions() {
     let put = "/paths/~1v1~1hosts~1{name}/put";
     let body = format!("{put}/requestBody/content/application~1json/schema");
     let lease = "/components/schemas/ClientLease/properties";
+    let pool = "/components/schemas/v1.PoolInfo/properties";
     let with_parameter = |required: bool| {
         let mut all = old.pointer(put).unwrap()["parameters"]
             .as_array()
@@ -117,6 +142,8 @@ fn breaking_changes_are_told_from_additions() {
         (put, "parameters", with_parameter(false), false),
         (put, "parameters", with_parameter(true), true),
         (&body, "required", json!(["duid"]), true),
+        (pool, "slots", Value::Null, false),
+        (pool, "size", Value::Null, true),
         (lease, "new", json!({ "type": "string" }), false),
         (lease, "duid", json!({ "type": ["string", "null"] }), true),
     ] {

@@ -23,8 +23,6 @@ pub(in crate::certs) enum Requirement {
     Trust,
     /// It also has a certificate from the new CA.
     Certificate,
-    /// It trusts the CA, and accepts certificates from that CA's signer.
-    Signer,
 }
 
 /// Queries the cluster and returns a message for each obstacle.
@@ -115,18 +113,13 @@ fn obstacle(
     };
 
     if info.trusted.is_empty() {
-        Some(
-            "does not report its trusted CAs because it runs an older release or does not use TLS; \
-             upgrade it or configure [tls]",
-        )
+        Some("does not report its trusted CAs because it does not use TLS; configure [tls]")
     } else if !info.trusted.iter().any(|trusted| trusted == new) {
         Some("does not trust the new CA yet; copy both ca.pem and crl.pem to it")
     } else if requirement == Requirement::Certificate && info.authority != new {
         Some(
             "still uses a certificate from the old CA; copy its new certificate and key to it, or if it joined by token, run `leasehold certs signer` and wait a minute",
         )
-    } else if requirement == Requirement::Signer && !info.accepts_signer {
-        Some("runs an older release that would refuse the signer's certificates; upgrade it")
     } else {
         None
     }

@@ -15,9 +15,9 @@ use leasehold_store_formats::export::{self, Draft, ExportReport, HistoryReport, 
 use leasehold_store_formats::history::format_timestamp;
 use prost::Message;
 use serde::Serialize;
+use serde_json::json;
 
 use crate::options::GlobalOptions;
-use crate::view::JsonRecord;
 use location::Location;
 
 const CHUNK_TIMEOUT: Duration = Duration::from_secs(60);
@@ -140,7 +140,7 @@ impl BackupArguments {
         let changes = merge_history(access, &from.file)
             .await?
             .ok_or_else(|| self.no_history())?;
-        global.render(&JsonRecord(vec![("changes", changes.into())]), |_| {
+        global.render(&json!({ "changes": changes }), |_| {
             format!(
                 "Merged {changes} changes from {} into the lease history",
                 from.name()

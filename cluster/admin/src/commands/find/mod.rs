@@ -5,23 +5,16 @@ mod unserved;
 use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
 use leasehold_client::StoreAccess;
-use leasehold_client::find::search;
-use leasehold_client::hosts::notation;
-use leasehold_client::model::HostReservation;
-use leasehold_client::registration::RegistrationView;
-use leasehold_client::unserved::{UnservedClient, of_search};
+use leasehold_client::find::SearchResults;
 use leasehold_common::exit::Failure;
 use leasehold_common::output;
 use leasehold_common::table::{or_dash, table, text};
 use leasehold_proto::v1;
 use leasehold_proto::v1::search_result::Record;
-use leasehold_store_formats::wall_clock::WallClock;
-use serde::Serialize;
+use leasehold_store_formats::lease::ClientLease;
 
-use super::history::{self, AssignmentView};
-use super::hosts::{self, HostRow};
-use super::lease::view::{LeaseRow, name, valid};
-use super::registrations;
+use super::lease::view::{name, state, valid};
+use super::{history, hosts, registrations};
 use crate::options::GlobalOptions;
 
 #[derive(Args, Debug)]
@@ -40,31 +33,6 @@ pub(crate) struct FindArguments {
     limit: u32,
 }
 
-/// The JSON output. Field names are stable.
-#[derive(Default, Serialize)]
-struct ResultsView {
-    unserved: Vec<UnservedClient>,
-    /// Why `unserved` may be incomplete.
-    unserved_error: Option<String>,
-    /// The identifiers of which only a part matched.
-    #[serde(skip)]
-    partial_matches: Vec<String>,
-    leases: Vec<LeaseMatch>,
-    registrations: Vec<RegistrationView>,
-    hosts: Vec<HostRow>,
-    /// `None` if the history was not searched.
-    history: Option<Vec<AssignmentView>>,
-    more: bool,
-}
-
-#[derive(Serialize)]
-struct LeaseMatch {
-    #[serde(flatten)]
-    row: LeaseRow,
-    matched_by: String,
-    partial: bool,
-}
-
 pub(super) async fn run(
     global: &GlobalOptions,
     access: &StoreAccess,
@@ -77,105 +45,87 @@ pub(super) async fn run(
         limit: args.limit,
         unserved: true,
     };
-    let answer = search(access, &request).await?;
+    let answer = access
+        .call(async |mut store| store.search(request.clone()).await)
+        .await?;
+    let results = SearchResults::new(access, global.stale, &answer).await?;
 
-    let (unserved, unserved_error) = of_search(&answer);
-    let mut view = ResultsView {
-        unserved,
-        unserved_error,
-        more: answer.more || answer.unserved.is_some_and(|found| found.more),
-        ..Default::default()
-    };
-    let mut is_empty = answer.results.is_empty() && view.unserved.is_empty();
+    warn(&answer, &results, args.partial);
+    global.render(&results, |results| format_sections(&answer, results))
+}
 
-    let clock = WallClock::of_response(&answer.clock, answer.cluster_time_ms, 0);
-    let mut found_hosts = Vec::new();
-    for v1::SearchResult {
-        record,
-        matched_by,
-        partial,
-        matched_text,
-    } in answer.results
-    {
-        let partial_match = format!("{matched_by}: {}", output::sanitize(&matched_text));
-        if !matched_text.is_empty() && !view.partial_matches.contains(&partial_match) {
-            view.partial_matches.push(partial_match);
-        }
-
-        match record {
-            Some(Record::Lease(info)) => view.leases.push(LeaseMatch {
-                row: LeaseRow::new(&info),
-                matched_by,
-                partial,
-            }),
-            Some(Record::Registration(info)) => view.registrations.push(RegistrationView::new(
-                &info,
-                answer.cluster_time_ms,
-                &clock,
-            )),
-            Some(Record::Host(info)) => found_hosts.push(*info),
-            None => {}
-        }
-    }
-
-    if !found_hosts.is_empty() {
-        let notation = notation(access, global.stale).await?;
-        view.hosts = found_hosts
-            .into_iter()
-            .map(|info| HostRow(HostReservation::new(&notation, info)))
-            .collect();
-    }
-
+/// Explains why results may be missing.
+fn warn(answer: &v1::SearchAnswer, results: &SearchResults, is_partial: bool) {
+    let mut is_empty = answer.results.is_empty() && results.unserved.is_empty();
     if let Some(found) = &answer.history {
         history::warn_missing(&found.node, &found.missing);
         history::warn_outages(&found.outages);
-        view.history = Some(found.holdings.iter().map(AssignmentView::new).collect());
-        view.more |= found.more;
         is_empty &= found.holdings.is_empty();
     }
 
-    if !answer.history_error.is_empty() {
+    if let Some(why) = &results.history_error {
         output::eprint(format_args!(
-            "warning: cannot search the lease history: {}",
-            answer.history_error
+            "warning: cannot search the lease history: {why}"
         ));
     }
-    if let Some(why) = &view.unserved_error {
+    if let Some(why) = &results.unserved_error {
         output::eprint(format_args!(
             "warning: unserved clients may be missing: {why}"
         ));
     }
-    if view.more {
+
+    if results.more {
         output::eprint(
             "warning: some results are omitted; raise --limit, or use `leasehold leases` or `leasehold history`",
         );
-    } else if is_empty && args.partial {
+    } else if is_empty && is_partial {
         output::eprint("nothing found; if a client gets no lease, use `leasehold trace`");
     } else if is_empty {
         output::eprint("nothing found; add --partial to match part of an identifier");
     }
-
-    global.render(&view, format_sections)
 }
 
-fn format_sections(view: &ResultsView) -> String {
-    let assignments = view.history.as_deref().unwrap_or_default();
+fn format_sections(answer: &v1::SearchAnswer, results: &SearchResults) -> String {
+    let mut leases = Vec::new();
+    let mut registered = Vec::new();
+    let mut partial_matches = Vec::new();
+    for result in &answer.results {
+        match &result.record {
+            Some(Record::Lease(info)) => leases.push((&**info, result)),
+            Some(Record::Registration(info)) => registered.push(&**info),
+            Some(Record::Host(_)) | None => {}
+        }
+
+        let partial_match = format!(
+            "{}: {}",
+            result.matched_by,
+            output::sanitize(&result.matched_text)
+        );
+        if !result.matched_text.is_empty() && !partial_matches.contains(&partial_match) {
+            partial_matches.push(partial_match);
+        }
+    }
+
+    let assignments = answer
+        .history
+        .as_ref()
+        .map_or(&[][..], |found| &found.holdings);
     let sections = [
         (
             "Not served",
-            view.unserved.len(),
-            unserved::format(&view.unserved),
+            results.unserved.len(),
+            unserved::format(&results.unserved),
         ),
-        ("Leases", view.leases.len(), format_leases(&view.leases)),
+        ("Leases", leases.len(), format_leases(&leases)),
         (
             "Registered addresses",
-            view.registrations.len(),
-            registrations::format_table(&view.registrations),
+            registered.len(),
+            registrations::format_table(registered, answer.cluster_time_ms),
         ),
         (
             "Host reservations",
-            view.hosts.len(),
-            hosts::format_hosts(&view.hosts),
+            results.hosts.len(),
+            hosts::format_hosts(&results.hosts),
         ),
         (
             "Lease history",
@@ -184,8 +134,8 @@ fn format_sections(view: &ResultsView) -> String {
         ),
         (
             "Partial matches",
-            view.partial_matches.len(),
-            view.partial_matches.join("\n"),
+            partial_matches.len(),
+            partial_matches.join("\n"),
         ),
     ];
 
@@ -196,7 +146,7 @@ fn format_sections(view: &ResultsView) -> String {
         .join("\n\n")
 }
 
-fn format_leases(leases: &[LeaseMatch]) -> String {
+fn format_leases(leases: &[(&v1::LeaseInfo, &v1::SearchResult)]) -> String {
     let mut rows = table([
         "lease",
         "state",
@@ -208,23 +158,19 @@ fn format_leases(leases: &[LeaseMatch]) -> String {
         "duid",
         "matched by",
     ]);
-    for LeaseMatch {
-        row,
-        matched_by,
-        partial,
-    } in leases
-    {
-        let lease = &row.resource;
+    for (info, result) in leases {
+        let lease = ClientLease::from(*info);
+        let partial = if result.partial { " (partial)" } else { "" };
         rows.add_row([
             lease.address.clone(),
-            row.state(),
-            valid(row),
+            state(&lease),
+            valid(info),
             lease.link.clone(),
             or_dash(lease.mac.as_ref()),
-            or_dash(name(lease)),
+            or_dash(name(&lease)),
             or_dash(lease.interface_id.as_ref().or(lease.remote_id.as_ref())),
             lease.duid.clone(),
-            format!("{matched_by}{}", if *partial { " (partial)" } else { "" }),
+            format!("{}{partial}", result.matched_by),
         ]);
     }
     text(&rows)

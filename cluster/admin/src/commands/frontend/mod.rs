@@ -3,15 +3,15 @@
 mod retire;
 
 use clap::Subcommand;
-use leasehold_client::{AdminError, StoreAccess, membership};
+use leasehold_client::json::Wire;
+use leasehold_client::membership::{self, FrontendChange};
+use leasehold_client::{AdminError, StoreAccess};
 use leasehold_common::exit::Failure;
 use leasehold_common::output;
 use leasehold_proto::v1;
-use serde::Serialize;
 
 use crate::confirm;
 use crate::options::GlobalOptions;
-use crate::view::done_label;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum FrontendAction {
@@ -93,15 +93,6 @@ pub(crate) enum FrontendAction {
     },
 }
 
-/// The result of a `leasehold frontend` command.
-#[derive(Debug, Serialize)]
-struct ActionView {
-    frontend: String,
-    done: String,
-    /// Epochs of the affected sessions.
-    sessions: Vec<u64>,
-}
-
 pub(super) async fn run(
     global: &GlobalOptions,
     access: &StoreAccess,
@@ -109,77 +100,94 @@ pub(super) async fn run(
 ) -> Result<String, Failure> {
     confirm_down(global, action)?;
 
-    let (frontend, done, sessions) = match action {
-        FrontendAction::Drain { frontend } | FrontendAction::Undrain { frontend } => {
-            let on = matches!(action, FrontendAction::Drain { .. });
-            let request = v1::DrainFrontendRequest {
-                frontend: frontend.clone(),
-                on,
-            };
-            let response = access
-                .call(async |mut store| store.drain_frontend(request.clone()).await)
-                .await?;
-            if !response.warnings.is_empty() {
-                output::eprint(response.warnings.join("\n"));
-            }
-
-            let done = match (on, response.changed) {
-                (true, true) => "draining",
-                (true, false) => "was draining already",
-                (false, true) => "serves again",
-                (false, false) => "was not draining",
-            };
-            (frontend, done, Vec::new())
-        }
+    match action {
+        FrontendAction::Drain { frontend } => drain(global, access, frontend, true).await,
+        FrontendAction::Undrain { frontend } => drain(global, access, frontend, false).await,
         FrontendAction::Add {
             frontend,
             relationship,
             if_missing,
-        } => {
-            let done = if *if_missing
-                && membership::is_added(access, frontend, relationship).await?
-            {
-                "was added already"
+        } => add(global, access, frontend, relationship, *if_missing).await,
+        FrontendAction::Retire { frontend, yes } => {
+            let change = retire::retire(access, frontend, *yes).await?;
+            let outcome = if change.changed {
+                "retired"
             } else {
-                let (_, done) =
-                    membership::add(access, frontend, relationship, &mut output::eprint).await?;
-                done
+                "already retired"
             };
-            (frontend, done, Vec::new())
+            global.render(&change, |_| format!("{frontend}: {outcome}"))
         }
-        FrontendAction::Retire { frontend, yes } => (
-            frontend,
-            retire::retire(access, frontend, *yes).await?,
-            Vec::new(),
-        ),
         FrontendAction::Remove { frontend, .. } => {
             let request = v1::RemoveFrontendRequest {
                 frontend: frontend.clone(),
             };
-            let response = access
+            let answer = access
                 .call(async |mut store| store.remove_frontend(request.clone()).await)
                 .await?;
-            (frontend, "removed", response.epochs)
+            let text = with_sessions(frontend, "removed", &answer.epochs);
+            global.render(&Wire(answer), |_| text)
         }
-        FrontendAction::DeclareDown { frontend, .. }
-        | FrontendAction::WithdrawDown { frontend } => {
-            let withdraw = matches!(action, FrontendAction::WithdrawDown { .. });
-            let response = declare_down(access, frontend, withdraw).await?;
-            let done = if withdraw {
-                "not down after all"
-            } else {
-                "declared down"
-            };
-            (frontend, done, response.epochs)
+        FrontendAction::DeclareDown { frontend, .. } => {
+            let answer = declare_down(access, frontend, false).await?;
+            let text = with_sessions(frontend, "declared down", &answer.epochs);
+            global.render(&Wire(answer), |_| text)
         }
-    };
+        FrontendAction::WithdrawDown { frontend } => {
+            let answer = declare_down(access, frontend, true).await?;
+            let text = with_sessions(frontend, "no longer declared down", &answer.epochs);
+            global.render(&Wire(answer), |_| text)
+        }
+    }
+}
 
-    let view = ActionView {
-        frontend: frontend.clone(),
-        done: done.to_owned(),
-        sessions,
+async fn drain(
+    global: &GlobalOptions,
+    access: &StoreAccess,
+    frontend: &str,
+    on: bool,
+) -> Result<String, Failure> {
+    let request = v1::DrainFrontendRequest {
+        frontend: frontend.to_owned(),
+        on,
     };
-    global.render(&view, message)
+    let answer = access
+        .call(async |mut store| store.drain_frontend(request.clone()).await)
+        .await?;
+    for warning in &answer.warnings {
+        output::eprint(warning);
+    }
+
+    let outcome = match (on, answer.changed) {
+        (true, true) => "draining",
+        (true, false) => "already draining",
+        (false, true) => "back in service",
+        (false, false) => "was not draining",
+    };
+    global.render(&Wire(answer), |_| format!("{frontend}: {outcome}"))
+}
+
+async fn add(
+    global: &GlobalOptions,
+    access: &StoreAccess,
+    frontend: &str,
+    relationships: &[String],
+    if_missing: bool,
+) -> Result<String, Failure> {
+    let mut change = FrontendChange::default();
+    let mut outcome = "already added";
+
+    if !(if_missing && membership::is_added(access, frontend, relationships).await?) {
+        let mut warn = |warning| print_and_keep(&mut change.warnings, warning);
+        (change.changed, outcome) =
+            membership::add(access, frontend, relationships, &mut warn).await?;
+    }
+    global.render(&change, |_| format!("{frontend}: {outcome}"))
+}
+
+/// Prints a warning at once, because a later step may fail.
+fn print_and_keep(warnings: &mut Vec<String>, warning: String) {
+    output::eprint(&warning);
+    warnings.push(warning);
 }
 
 pub(super) async fn declare_down(
@@ -196,17 +204,13 @@ pub(super) async fn declare_down(
         .await
 }
 
-fn message(view: &ActionView) -> String {
-    let sessions: Vec<String> = view.sessions.iter().map(ToString::to_string).collect();
-    match sessions[..] {
-        [] => format!("{}: {}", view.frontend, done_label(&view.done)),
-        _ => format!(
-            "{}: {} (sessions {})",
-            view.frontend,
-            done_label(&view.done),
-            sessions.join(", ")
-        ),
+fn with_sessions(frontend: &str, outcome: &str, epochs: &[u64]) -> String {
+    if epochs.is_empty() {
+        return format!("{frontend}: {outcome}");
     }
+
+    let epochs = Vec::from_iter(epochs.iter().map(ToString::to_string));
+    format!("{frontend}: {outcome} (sessions {})", epochs.join(", "))
 }
 
 fn confirm_down(global: &GlobalOptions, action: &FrontendAction) -> Result<(), Failure> {

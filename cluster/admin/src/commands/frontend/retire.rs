@@ -1,20 +1,22 @@
 //! `frontend retire`: asks for confirmation, then waits until the frontend can be removed.
 
-use leasehold_client::membership::{check_retirement, remove_if_drained, set_draining};
+use leasehold_client::membership::{
+    FrontendChange, check_retirement, remove_if_drained, set_draining,
+};
 use leasehold_client::{Poller, StoreAccess};
 use leasehold_common::exit::Failure;
-use leasehold_common::output;
 
+use super::print_and_keep;
 use crate::confirm;
 
-/// Drains and removes a frontend, and returns the value for the `done` field.
+/// Drains and removes a frontend.
 pub(super) async fn retire(
     access: &StoreAccess,
     name: &str,
     yes: bool,
-) -> Result<&'static str, Failure> {
+) -> Result<FrontendChange, Failure> {
     if !check_retirement(access, name).await? {
-        return Ok("was retired already");
+        return Ok(FrontendChange::default());
     }
 
     let plan = format!(
@@ -24,7 +26,7 @@ pub(super) async fn retire(
     confirm::plan(&plan, yes)?;
 
     set_draining(access, name, true).await?;
-    remove_when_drained(access, name)
+    let warnings = remove_when_drained(access, name)
         .await
         .map_err(|failure| Failure {
             message: format!(
@@ -32,22 +34,29 @@ pub(super) async fn retire(
             ),
             ..failure
         })?;
-    Ok("retired")
+
+    Ok(FrontendChange {
+        changed: true,
+        warnings,
+        ..FrontendChange::default()
+    })
 }
 
-async fn remove_when_drained(access: &StoreAccess, name: &str) -> Result<(), Failure> {
+/// Returns the warnings that it has printed.
+async fn remove_when_drained(access: &StoreAccess, name: &str) -> Result<Vec<String>, Failure> {
     let poller = Poller::start();
+    let mut warnings = Vec::new();
 
     // A frontend counts as down only once it has had time to reach a new leader.
     while let Some(reason) = remove_if_drained(
         access,
         name,
         poller.election_timeout_elapsed(),
-        &mut output::eprint,
+        &mut |warning| print_and_keep(&mut warnings, warning),
     )
     .await?
     {
         poller.wait(&reason).await?;
     }
-    Ok(())
+    Ok(warnings)
 }

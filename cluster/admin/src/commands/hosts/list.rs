@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use clap::Args;
 use comfy_table::Table;
 use leasehold_client::StoreAccess;
-use leasehold_client::hosts::waits::{self, WaitView};
-use leasehold_client::hosts::{cells, for_each, notation, titles};
+use leasehold_client::hosts::{cells, for_each, notation, titles, waits};
+use leasehold_client::json::Wire;
 use leasehold_client::model::HostReservation;
 use leasehold_client::selectors::{LinkLayer, parse_mac};
 use leasehold_client::view::{label, non_empty};
@@ -17,9 +17,7 @@ use leasehold_config::host_cell;
 use leasehold_proto::types::Prefix;
 use leasehold_proto::{convert, v1};
 use leasehold_store_core::machine::HOSTS_PER_COMMAND;
-use serde::ser::SerializeMap;
-use serde::{Serialize, Serializer};
-use serde_json::json;
+use serde::Serialize;
 
 use crate::options::GlobalOptions;
 
@@ -49,40 +47,9 @@ pub(super) struct Filter {
 }
 
 #[derive(Serialize)]
-struct ListView {
-    hosts: Vec<HostRow>,
-    waits: Vec<WaitView>,
-}
-
-/// A host with the keys of the network file, as earlier releases printed it, and the resource.
-pub(crate) struct HostRow(pub(crate) HostReservation);
-
-impl Serialize for HostRow {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        // The prefix for the default hardware type is implied here.
-        let link_layers = Vec::from_iter(
-            self.0
-                .macs
-                .iter()
-                .map(|mac| mac.strip_prefix("1/").unwrap_or(mac)),
-        );
-        let resource = json!(self.0);
-
-        let mut map = serializer.serialize_map(None)?;
-        for key in titles()
-            .into_iter()
-            .chain(["resolved", "source", "inventory", "state"])
-        {
-            if key == "link_layer" {
-                map.serialize_entry("link_layers", &link_layers)?;
-                map.serialize_entry(key, &link_layers.first())?;
-            } else {
-                map.serialize_entry(key, &resource[key])?;
-            }
-        }
-        map.serialize_entry("resource", &self.0)?;
-        map.end()
-    }
+struct Listing {
+    hosts: Vec<HostReservation>,
+    waits: Vec<Wire<v1::WaitInfo>>,
 }
 
 pub(super) async fn list(
@@ -135,8 +102,8 @@ pub(super) async fn list(
             mac: filter.mac.clone().map(|mac| mac.0).unwrap_or_default(),
         };
         let visit = |info: v1::HostInfo| {
-            let view = HostRow(HostReservation::new(&notation, info));
-            filtered = global.filter.apply([view]).map(|kept| hosts.extend(kept));
+            let host = HostReservation::new(&notation, info);
+            filtered = global.filter.apply([host]).map(|kept| hosts.extend(kept));
             filtered.is_ok() && hosts.len() < limit
         };
         for_each(access, request, visit).await?;
@@ -148,20 +115,18 @@ pub(super) async fn list(
 
     if global.output == Output::Table {
         // The names of answers start with `lookup-`, so they would otherwise be listed among the other hosts.
-        hosts.sort_by_cached_key(|HostRow(host)| {
-            host.client.as_ref().map(|client| client.label.clone())
-        });
+        hosts.sort_by_cached_key(|host| host.client.as_ref().map(|client| client.label.clone()));
     }
 
     if filter.link.is_some() || filter.mac.is_some() || !filter.source.is_empty() {
-        let listed = BTreeSet::from_iter(hosts.iter().flat_map(|HostRow(host)| &host.name));
+        let listed = BTreeSet::from_iter(hosts.iter().flat_map(|host| &host.name));
         waits.retain(|wait| listed.contains(&wait.host));
     }
 
     global.render(
-        &ListView {
+        &Listing {
             hosts,
-            waits: waits.into_iter().map(WaitView::new).collect(),
+            waits: waits.into_iter().map(Wire).collect(),
         },
         format_table,
     )
@@ -181,7 +146,7 @@ pub(super) async fn show(
         ..Default::default()
     };
     for_each(access, request.clone(), |info| {
-        found.push(HostRow(HostReservation::new(&notation, info)));
+        found.push(HostReservation::new(&notation, info));
         false
     })
     .await?;
@@ -196,14 +161,14 @@ pub(super) async fn show(
                 .as_ref()
                 .is_some_and(|client| client.label.eq_ignore_ascii_case(name))
             {
-                found.push(HostRow(host));
+                found.push(host);
             }
             found.len() < 2
         })
         .await?;
     }
 
-    global.render(global.selection.only(&found)?, |HostRow(host)| {
+    global.render(global.selection.only(&found)?, |host| {
         let mut text = details(&rows(&found));
         if !host.options.is_null() {
             text = format!("{text}\n\noptions: {}", host.options);
@@ -212,16 +177,20 @@ pub(super) async fn show(
     })
 }
 
-fn format_table(view: &ListView) -> String {
-    let waits: Vec<String> = view.waits.iter().map(WaitView::line).collect();
-    format!("{}\n\n{}", format_hosts(&view.hosts), waits.join("\n"))
+fn format_table(listing: &Listing) -> String {
+    let waits: Vec<String> = listing
+        .waits
+        .iter()
+        .map(|Wire(wait)| waits::line(wait))
+        .collect();
+    format!("{}\n\n{}", format_hosts(&listing.hosts), waits.join("\n"))
 }
 
-pub(crate) fn format_hosts(hosts: &[HostRow]) -> String {
+pub(crate) fn format_hosts(hosts: &[HostReservation]) -> String {
     text(&rows(hosts))
 }
 
-fn rows(hosts: &[HostRow]) -> Table {
+fn rows(hosts: &[HostReservation]) -> Table {
     let mut rows = table([
         "host",
         "source",
@@ -232,7 +201,7 @@ fn rows(hosts: &[HostRow]) -> Table {
         "state",
     ]);
 
-    for HostRow(host) in hosts {
+    for host in hosts {
         let identifiers = match &host.client {
             Some(client) => pairs(&[
                 ("duid", client.mac.is_none().then(|| client.duid.clone())),

@@ -16,7 +16,7 @@ use leasehold_proto::v1;
 
 use crate::confirm::LeaseLoss;
 use crate::options::{CommandKind, GlobalOptions};
-pub(super) use list::{HostRow, format_hosts};
+pub(super) use list::format_hosts;
 
 /// Without a subcommand, hosts are listed.
 #[derive(Args, Debug)]

@@ -11,12 +11,12 @@ use leasehold_client::lease::reserve;
 use leasehold_client::selectors::{parse_lease, parse_with_length};
 use leasehold_common::exit::Failure;
 use leasehold_proto::v1;
+use leasehold_store_formats::lease::ClientLease;
 
 use super::leases::{self, LeaseFilter};
 use crate::confirm;
 use crate::options::{CommandKind, GlobalOptions};
 use quarantine::QuarantineAction;
-use view::LeaseRow;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum LeaseAction {
@@ -90,6 +90,12 @@ pub(super) async fn run(
     }
 }
 
+fn render(global: &GlobalOptions, info: &v1::LeaseInfo) -> Result<String, Failure> {
+    global.render(&ClientLease::from(info), |_| {
+        view::format_details(info, global.wide)
+    })
+}
+
 pub(super) async fn show(
     global: &GlobalOptions,
     access: &StoreAccess,
@@ -103,9 +109,7 @@ pub(super) async fn show(
     let response = access
         .call(async |mut store| store.find_lease(request.clone()).await)
         .await?;
-    global.render(&LeaseRow::new(&response), |lease| {
-        view::format_details(lease, global.wide)
-    })
+    render(global, &response)
 }
 
 async fn run_reserve(
@@ -148,7 +152,5 @@ async fn free(
     let response = access
         .call(async |mut store| store.free_lease(request.clone()).await)
         .await?;
-    global.render(&LeaseRow::new(&response), |lease| {
-        view::format_details(lease, global.wide)
-    })
+    render(global, &response)
 }

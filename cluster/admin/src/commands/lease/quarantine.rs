@@ -8,7 +8,7 @@ use leasehold_client::lease::{end, parse_quarantine_ms, quarantine, unquarantine
 use leasehold_client::selectors::parse_lease;
 use leasehold_common::exit::Failure;
 
-use super::view;
+use super::render;
 use crate::options::GlobalOptions;
 
 #[derive(Debug, Subcommand)]
@@ -53,7 +53,5 @@ pub(crate) async fn run(
         }
         QuarantineAction::Unquarantine { address } => unquarantine(access, address).await?,
     };
-    global.render(&view::LeaseRow::new(&info), |lease| {
-        view::format_details(lease, global.wide)
-    })
+    render(global, &info)
 }

@@ -2,6 +2,7 @@
 
 use clap::Args;
 use leasehold_client::StoreAccess;
+use leasehold_client::hosts::waits;
 use leasehold_client::network::Plan;
 use leasehold_common::exit::{ExitKind, Failure};
 use leasehold_common::output;
@@ -64,17 +65,18 @@ pub(super) async fn apply(
             output::eprint(change);
         }
     }
-    for warning in &plan.warnings {
-        output::eprint(warning);
-    }
-    for warning in &plan.file_warnings {
+    for warning in &plan.change.warnings {
         output::eprint(warning);
     }
 
     let refuse_lease_loss = options.lease_loss.is_refused(&global.store)?;
-    let is_refused = refuse_lease_loss && plan.change.takes_leases;
+    let is_refused = refuse_lease_loss && plan.takes_leases;
     if options.dry_run {
-        let text = global.render(&plan.change, view::applied)?;
+        let text = global.render(&plan.change, |change| {
+            [vec![view::result(change)], view::changes(change)]
+                .concat()
+                .join("\n")
+        })?;
         if !is_refused {
             return Ok(text);
         }
@@ -98,7 +100,7 @@ pub(super) async fn apply(
     // The operator confirms changes to one version, so the store must refuse them if another is
     // applied during the prompt.
     let mut confirmed_version = None;
-    if plan.is_disruptive
+    if plan.change.disruptive
         && !options.yes
         && let Some(terminal) = output::terminal()
     {
@@ -108,7 +110,7 @@ pub(super) async fn apply(
              Apply it?"
         );
         confirm::require_yes(&question, terminal)?;
-        confirmed_version = Some(plan.based_on);
+        confirmed_version = Some(plan.change.based_on);
     }
 
     let applied = plan
@@ -117,5 +119,8 @@ pub(super) async fn apply(
     for warning in &applied.late_warnings {
         output::eprint(warning);
     }
-    global.render(&applied, view::applied)
+    global.render(&applied.change, |change| match &applied.waits {
+        Some(all) => format!("{}\n{}", view::result(change), waits::summary(all)),
+        None => view::result(change),
+    })
 }

@@ -170,7 +170,7 @@ pub(super) async fn run(
             let response = access
                 .call(async |mut store| store.list_network_versions(request).await)
                 .await?;
-            global.render_list(&response.versions, view::version, view::versions)
+            global.render_messages(&response.versions, view::versions)
         }
         NetworkAction::Diff {
             from,

@@ -1,77 +1,59 @@
 //! Output of `leasehold network`: diffs, effects on leases, and the version history.
 
-use leasehold_client::hosts::waits;
-use leasehold_client::network::view::{AppliedView, effects};
-use leasehold_client::view::non_empty;
+use jiff::Timestamp;
+use leasehold_client::network::NetworkChange;
 use leasehold_common::output::sanitize;
 use leasehold_common::table::{dash_if_empty, or_dash, table, text};
 use leasehold_proto::v1;
-use time::OffsetDateTime;
-use time::format_description::well_known::Rfc3339;
-
-use crate::view::JsonRecord;
-
-/// A version of the network that an operator applied.
-pub(super) fn version(info: &v1::NetworkVersionInfo) -> JsonRecord {
-    let about = info.about.clone().unwrap_or_default();
-    JsonRecord(vec![
-        ("version", info.version.into()),
-        ("at", format_utc(about.at_unix_ms).into()),
-        ("by", non_empty(&about.by).into()),
-        ("note", non_empty(&about.note).into()),
-    ])
-}
 
 /// Formats a time as `2026-12-22T13:30:00Z`; `None` if it is unknown.
-pub(super) fn format_utc(unix_ms: u64) -> Option<String> {
+fn format_utc(unix_ms: u64) -> Option<String> {
     let secs = i64::try_from(unix_ms / 1000)
         .ok()
         .filter(|secs| *secs > 0)?;
-    OffsetDateTime::from_unix_timestamp(secs)
-        .ok()?
-        .format(&Rfc3339)
-        .ok()
+    Some(Timestamp::from_second(secs).ok()?.to_string())
 }
 
-pub(super) fn applied(view: &AppliedView) -> String {
-    let version = view.version;
-    let result = match (view.unchanged, view.dry_run) {
-        (true, false) if view.source_changed => {
+/// The result of a change, or of its dry run.
+pub(super) fn result(change: &NetworkChange) -> String {
+    let version = change.version;
+    match (is_new_version(change), change.dry_run) {
+        (false, false) if change.changed => {
             format!("Network version {version} is unchanged. Its source text was updated.")
         }
-        (true, _) => format!("Network version {version} is unchanged."),
-        (false, false) => format!("Network version {version} is active."),
-        (false, true) => format!(
+        (false, _) => format!("Network version {version} is unchanged."),
+        (true, false) => format!("Network version {version} is active."),
+        (true, true) => format!(
             "The configuration is valid and would become version {version}. Nothing was changed (--dry-run)."
         ),
-    };
+    }
+}
 
-    let mut lines = vec![result];
-    if view.dry_run {
-        lines.extend(changes(view));
-    }
-    if let Some(all) = &view.waits {
-        lines.push(waits::summary(all));
-    }
-    lines.join("\n")
+/// A change of only the source text keeps the version.
+fn is_new_version(change: &NetworkChange) -> bool {
+    change.changed && change.version != change.based_on
 }
 
 /// At most this many differences are printed when a network is applied. `network diff` prints them all.
 const DIFFERENCES_MAX: usize = 50;
 
 /// Describes the configuration changes and their effect on leases.
-pub(super) fn changes(view: &AppliedView) -> impl Iterator<Item = String> {
-    let lines = match &view.differences {
-        Some(lines) if !view.unchanged => Some(differences(lines, DIFFERENCES_MAX)),
-        _ => None,
-    };
-    let left_out = (!view.left_out.is_empty()).then(|| {
-        format!(
+pub(super) fn changes(change: &NetworkChange) -> Vec<String> {
+    let mut lines = Vec::new();
+    if let Some(found) = &change.differences
+        && is_new_version(change)
+    {
+        lines.push(differences(found, DIFFERENCES_MAX));
+    }
+
+    lines.extend_from_slice(&change.effects);
+    if !change.left_out.is_empty() {
+        lines.push(format!(
             "Changes skipped because of --only:\n{}",
-            differences(&view.left_out, DIFFERENCES_MAX)
-        )
-    });
-    lines.into_iter().chain(effects(view)).chain(left_out)
+            differences(&change.left_out, DIFFERENCES_MAX)
+        ));
+    }
+    lines
 }
 
 /// Formats a diff, truncated to `max` lines.

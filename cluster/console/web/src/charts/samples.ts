@@ -11,7 +11,7 @@ interface Sample {
 
 const POLL_INTERVAL_MS = 30_000;
 
-/** Empty if the leader runs an older release. With a link, each sample has the usage of its pools. */
+/** With a link, each sample has the usage of its pools. */
 export function useSamples(link?: string) {
   const { data = [] } = useLoad((signal) => getAll<Sample>("samples", { link }, signal), [link], POLL_INTERVAL_MS);
   return data.map((sample) => ({ ...sample, unix_ms: Date.parse(sample.time) }));

@@ -1,6 +1,5 @@
 //! Adds the model's resources to the messages that carry them.
 
-use leasehold_client::model::{Frontend, Node, Pool};
 use leasehold_proto::v1;
 use leasehold_store_formats::lease::ClientLease;
 use prost::DecodeError;
@@ -9,16 +8,16 @@ use schemars::{JsonSchema, SchemaGenerator};
 use serde::Serialize;
 use serde_json::{Value, json};
 
-/// The key of a resource whose fields conflict with those of its message.
-pub(super) const KEY: &str = "resource";
+use crate::model::{Frontend, Pool};
 
-pub(super) struct Resource {
+/// The key of the lease in a watch event or a history record.
+pub const KEY: &str = "resource";
+
+pub struct Resource {
     /// An object with the fields to add.
     pub(super) fields: fn(&DynamicMessage) -> Result<Value, DecodeError>,
     /// The schema of that object.
     pub(super) schema: fn(&mut SchemaGenerator) -> Value,
-    /// The message's own fields that the resource replaces.
-    pub(super) deprecated: &'static [&'static str],
 }
 
 #[derive(Serialize, JsonSchema)]
@@ -35,11 +34,6 @@ fn pool_fields(message: &DynamicMessage) -> Result<Value, DecodeError> {
 fn frontend_fields(message: &DynamicMessage) -> Result<Value, DecodeError> {
     let info: v1::FrontendInfo = message.transcode_to()?;
     Ok(json!(Frontend::from(&info)))
-}
-
-fn node_fields(message: &DynamicMessage) -> Result<Value, DecodeError> {
-    let info: v1::StoreNodeInfo = message.transcode_to()?;
-    Ok(json!(Node::from(&info)))
 }
 
 fn held_lease_fields(message: &DynamicMessage) -> Result<Value, DecodeError> {
@@ -65,57 +59,27 @@ fn schema<T: JsonSchema>(generator: &mut SchemaGenerator) -> Value {
 }
 
 /// The resource that this kind of message carries, if any.
-pub(super) fn of(kind: &MessageDescriptor) -> Option<Resource> {
+pub fn of(kind: &MessageDescriptor) -> Option<Resource> {
     Some(match kind.name() {
         "PoolInfo" => Resource {
             fields: pool_fields,
             schema: schema::<Pool>,
-            deprecated: &["slots"],
         },
         "FrontendInfo" => Resource {
             fields: frontend_fields,
             schema: schema::<Frontend>,
-            deprecated: &[
-                "current",
-                "live",
-                "closed",
-                "declared_down",
-                "proven_gone",
-                "ended",
-                "removed",
-                "heard",
-            ],
-        },
-        "StoreNodeInfo" => Resource {
-            fields: node_fields,
-            schema: schema::<Node>,
-            deprecated: &[],
         },
         "HeldLease" => Resource {
             fields: held_lease_fields,
             schema: schema::<Nested>,
-            deprecated: &[
-                "prefix",
-                "duid",
-                "kind",
-                "iaid",
-                "link",
-                "link_address",
-                "pool",
-                "silent_secs",
-                "path",
-                "name",
-            ],
         },
         "Holding" => Resource {
             fields: holding_fields,
             schema: schema::<Nested>,
-            deprecated: &[],
         },
         "Change" => Resource {
             fields: change_fields,
             schema: schema::<Nested>,
-            deprecated: &[],
         },
         _ => return None,
     })

@@ -5,10 +5,10 @@ use prost_reflect::{EnumDescriptor, FieldDescriptor, Kind, MessageDescriptor};
 use super::forms;
 
 /// Stands for a time that never comes, since null means that there is none.
-pub(super) const NEVER: &str = "9999-12-31T23:59:59Z";
+pub const NEVER: &str = "9999-12-31T23:59:59Z";
 
 #[derive(Clone, Debug, PartialEq)]
-pub(super) enum Form {
+pub enum Form {
     Bool,
     Text,
     /// The words that are displayed for an event's stable name.
@@ -34,14 +34,14 @@ pub(super) enum Form {
 }
 
 #[derive(Clone)]
-pub(super) struct Field {
-    pub(super) name: String,
-    pub(super) form: Form,
-    pub(super) proto: FieldDescriptor,
+pub struct Field {
+    pub name: String,
+    pub form: Form,
+    pub proto: FieldDescriptor,
 }
 
 /// The fields that appear in JSON.
-pub(super) fn fields(message: &MessageDescriptor) -> Vec<Field> {
+pub fn fields(message: &MessageDescriptor) -> Vec<Field> {
     let mut shown = Vec::new();
     for proto in message.fields() {
         if is_in(forms::HIDDEN, &proto) {
@@ -117,7 +117,7 @@ fn form(field: &FieldDescriptor) -> Form {
     // Building the OpenAPI document visits every field, so this fails at the start.
     assert!(
         field.kind() != Kind::Bytes,
-        "declare {} in derived/forms.rs",
+        "declare {} in json/forms.rs",
         field.full_name()
     );
     Form::Number

@@ -8,7 +8,7 @@ use super::field::{Field, Form, NEVER, fields};
 use super::resource;
 
 /// The comment above an element of a `.proto` file, on one line.
-pub(super) fn comment(file: &FileDescriptor, path: &[i32]) -> String {
+pub fn comment(file: &FileDescriptor, path: &[i32]) -> String {
     let mut locations = file
         .file_descriptor_proto()
         .source_code_info
@@ -21,7 +21,7 @@ pub(super) fn comment(file: &FileDescriptor, path: &[i32]) -> String {
 }
 
 /// In a request, every field is optional and no other is allowed.
-pub(super) fn request<'a>(members: impl IntoIterator<Item = &'a Field>) -> Value {
+pub fn request<'a>(members: impl IntoIterator<Item = &'a Field>) -> Value {
     let mut properties = json!({});
     for field in members {
         properties[&field.name] = of_field(field, true, &mut nested_request);
@@ -38,7 +38,7 @@ fn nested_request(kind: &MessageDescriptor) -> Value {
 }
 
 /// In a response, every field is present and later releases may add more.
-pub(super) fn response(members: &[Field], generator: &mut SchemaGenerator) -> Value {
+pub fn response(members: &[Field], generator: &mut SchemaGenerator) -> Value {
     let mut reference = |kind: &MessageDescriptor| reference(kind, generator);
     let mut properties = json!({});
     for field in members {
@@ -53,13 +53,9 @@ pub(super) fn response(members: &[Field], generator: &mut SchemaGenerator) -> Va
 }
 
 /// Defines the schema of a message, with the fields of its resource, and refers to it.
-pub(super) fn reference(kind: &MessageDescriptor, generator: &mut SchemaGenerator) -> Value {
+pub fn reference(kind: &MessageDescriptor, generator: &mut SchemaGenerator) -> Value {
     let mut schema = response(&fields(kind), generator);
     if let Some(resource) = resource::of(kind) {
-        for name in resource.deprecated {
-            schema["properties"][name]["deprecated"] = true.into();
-        }
-
         for (name, property) in (resource.schema)(generator)["properties"]
             .as_object()
             .into_iter()
