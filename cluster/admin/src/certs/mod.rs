@@ -158,25 +158,7 @@ pub fn run(command: CertsCommand) -> Result<(), Failure> {
             dir,
             cluster,
             if_missing,
-        } => {
-            if if_missing && CertificateAuthority::exists(&dir, &cluster) {
-                return output::print("Nothing was changed, because the CA already exists.");
-            }
-
-            let ca = CertificateAuthority::create(&dir, &cluster)?;
-            format!(
-                "Created the CA for cluster {cluster}:
-  {}  (copy to every node: `ca` under [tls])
-  {}  (copy to every node: `crl` under [tls]; updated by `leasehold certs revoke`)
-  {}  (keep it secret and back it up)
-Next, issue a certificate for each node and user:
-  leasehold certs issue --dir {} --role store|frontend|admin|operator|viewer --name NAME",
-                ca.ca_file().display(),
-                ca.crl_file().display(),
-                ca.key_file().display(),
-                dir.display(),
-            )
-        }
+        } => init(&dir, &cluster, if_missing)?,
         CertsAction::Issue {
             dir,
             role,
@@ -221,26 +203,7 @@ Next, issue a certificate for each node and user:
             files,
             host,
             days,
-        } => {
-            let ca = CertificateAuthority::open(&dir)?;
-            let validity = Validity::days(days)?;
-            for file in files {
-                let (identity, copy_error) = ca.renew(&file, &host, validity)?;
-                output::print(format_args!(
-                    "Renewed {identity} in {} for {days} days.",
-                    file.display()
-                ))?;
-                if let Some(why) = copy_error {
-                    output::eprint(format_args!(
-                        "warning: cannot save a copy of the certificate in the CA directory: {why}"
-                    ));
-                }
-            }
-
-            "Nodes load renewed certificates within seconds, without a restart. If a node runs on another \
-             machine, copy its certificate there."
-                .to_owned()
-        }
+        } => renew(&dir, &files, &host, days)?,
         CertsAction::Rotate(step) => return rotate::run(&step),
         CertsAction::Show { file } => inspect(&file)?,
         CertsAction::Signer { dir, guard } => online::install_signer(&dir, &guard)?,
@@ -257,33 +220,82 @@ Next, issue a certificate for each node and user:
             role,
             name,
             ..
-        } => {
-            let ca = CertificateAuthority::open(&dir.unwrap_or_default())?;
-            let revoked = match (file, role, name) {
-                (None, Some(role), Some(name)) => {
-                    let (who, copies) = ca.revoke_all(role, &name)?;
-                    let files: String = copies
-                        .iter()
-                        .map(|file| format!("  {}\n", file.display()))
-                        .collect();
-                    format!(
-                        "these certificates issued to {who}:\n{files}To revoke a certificate that is not \
-                         listed, specify its file"
-                    )
-                }
-                (file, ..) => ca.revoke(&file.unwrap_or_default())?.to_string(),
-            };
-
-            format!(
-                "Revoked {revoked}.\n{TOKENS_STAY_VALID}\nCopy {} to every node, replacing the existing list. Within \
-                 seconds, nodes close and reject connections that use a revoked certificate; no restart \
-                 is needed.\nIf you revoked a frontend's certificate, also stop the frontend. Otherwise \
-                 it keeps serving clients until its autonomy expires.",
-                ca.crl_file().display()
-            )
-        }
+        } => revoke_offline(&dir.unwrap_or_default(), file, role, name)?,
     };
     output::print(message.trim_end_matches('\n'))
+}
+
+fn init(dir: &Path, cluster: &str, if_missing: bool) -> Result<String, Failure> {
+    if if_missing && CertificateAuthority::exists(dir, cluster) {
+        return Ok("Nothing was changed, because the CA already exists.".to_owned());
+    }
+
+    let ca = CertificateAuthority::create(dir, cluster)?;
+    Ok(format!(
+        "Created the CA for cluster {cluster}:
+  {}  (copy to every node: `ca` under [tls])
+  {}  (copy to every node: `crl` under [tls]; updated by `leasehold certs revoke`)
+  {}  (keep it secret and back it up)
+Next, issue a certificate for each node and user:
+  leasehold certs issue --dir {} --role store|frontend|admin|operator|viewer --name NAME",
+        ca.ca_file().display(),
+        ca.crl_file().display(),
+        ca.key_file().display(),
+        dir.display(),
+    ))
+}
+
+fn renew(dir: &Path, files: &[PathBuf], hosts: &[String], days: u32) -> Result<String, Failure> {
+    let ca = CertificateAuthority::open(dir)?;
+    let validity = Validity::days(days)?;
+    for file in files {
+        let (identity, copy_error) = ca.renew(file, hosts, validity)?;
+        output::print(format_args!(
+            "Renewed {identity} in {} for {days} days.",
+            file.display()
+        ))?;
+        if let Some(why) = copy_error {
+            output::eprint(format_args!(
+                "warning: cannot save a copy of the certificate in the CA directory: {why}"
+            ));
+        }
+    }
+
+    Ok("Nodes load renewed certificates within seconds, without a restart. If a node runs on another \
+     machine, copy its certificate there."
+        .to_owned())
+}
+
+/// Adds a certificate, or all those of a node or user, to the CA's revocation list.
+fn revoke_offline(
+    dir: &Path,
+    file: Option<PathBuf>,
+    role: Option<Role>,
+    name: Option<String>,
+) -> Result<String, Failure> {
+    let ca = CertificateAuthority::open(dir)?;
+    let revoked = match (file, role, name) {
+        (None, Some(role), Some(name)) => {
+            let (who, copies) = ca.revoke_all(role, &name)?;
+            let files: String = copies
+                .iter()
+                .map(|file| format!("  {}\n", file.display()))
+                .collect();
+            format!(
+                "these certificates issued to {who}:\n{files}To revoke a certificate that is not \
+                 listed, specify its file"
+            )
+        }
+        (file, ..) => ca.revoke(&file.unwrap_or_default())?.to_string(),
+    };
+
+    Ok(format!(
+        "Revoked {revoked}.\n{TOKENS_STAY_VALID}\nCopy {} to every node, replacing the existing list. Within \
+         seconds, nodes close and reject connections that use a revoked certificate; no restart \
+         is needed.\nIf you revoked a frontend's certificate, also stop the frontend. Otherwise \
+         it keeps serving clients until its autonomy expires.",
+        ca.crl_file().display()
+    ))
 }
 
 /// The `[tls]` table with absolute paths.
