@@ -150,8 +150,9 @@ fn commands_and_flags_of_earlier_releases_are_still_there() {
             }
             let mut positionals = 0;
             let mut option = None;
-            // Long options are indented further than prose that was wrapped before one.
-            let is_prose = |line: &str| line.starts_with("--") || line.starts_with("  --");
+            // Wrapped prose can start with an option's name too, but is indented differently.
+            let is_prose =
+                |line: &str| line.trim_start().starts_with("--") && !line.starts_with("      --");
             for line in old
                 .lines()
                 .filter(|line| !is_prose(line))

@@ -12,8 +12,14 @@ use super::site::Client;
 use crate::released::{lookup_tables, released_files, unpack};
 use crate::site::{STORES, admin_json, append_config, until};
 
-/// Fields whose values differ between any two requests.
-const MOVING: [&str; 3] = ["at_most_ms", "extended_ms_ago", "processes"];
+/// Fields whose values change from one request to the next.
+const MOVING: [&str; 5] = [
+    "applied_index",
+    "at_most_ms",
+    "extended_ms_ago",
+    "matched_index",
+    "processes",
+];
 
 /// Each list command, and its route.
 const LISTS: [(&str, &str); 15] = [
@@ -192,8 +198,8 @@ fn changes_agree(site: &mut Recorded) {
         ("frontends undrain fe-a", "frontends/fe-a/undrain"),
         ("nodes promote store-1", "nodes/store-1/promote"),
         (
-            "network rollback 1 --dry-run",
-            "network/versions/1/rollback?dry_run=true",
+            "network rollback 2 --dry-run",
+            "network/versions/2/rollback?dry_run=true",
         ),
     ] {
         site.expect_same(line, "", |api| {
@@ -201,9 +207,12 @@ fn changes_agree(site: &mut Recorded) {
         });
     }
 
+    let applied = std::fs::read_to_string(site.release.join("network2.toml")).unwrap();
+    let text = format!("{applied}\n[[class]]\nname = 'added'\n");
+    let file = site.cluster.layout().dir().join("edited.toml");
+    std::fs::write(&file, &text).unwrap();
+
     // The warnings name the file, which a request does not have.
-    let file = site.release.join("network.toml");
-    let text = std::fs::read_to_string(&file).unwrap();
     let arguments = ["network", "apply", "--dry-run", file.to_str().unwrap()];
     let [printed, served] = [
         admin_json(&site.cluster, &arguments),
@@ -215,6 +224,7 @@ fn changes_agree(site: &mut Recorded) {
         change["warnings"] = change["warnings"].as_array().unwrap().len().into();
         change
     });
+    assert_eq!(printed["changed"], true);
     assert_eq!(printed, served);
 }
 
