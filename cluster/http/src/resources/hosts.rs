@@ -13,6 +13,7 @@ use leasehold_common::bytes::hex;
 use leasehold_config::HostNotation;
 use leasehold_proto::types::Prefix;
 use leasehold_proto::v1::{self, HostRefusal};
+use leasehold_proto_grpc::text::{self, Decoded};
 use prost::Message;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -63,7 +64,10 @@ pub(super) fn routes() -> Vec<Route> {
 
 /// Reads the answer to a lookup.
 pub fn read_host(body: &[u8], definitions: &[v1::OptionDefinition]) -> Result<v1::Host, String> {
-    let body = body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(body);
+    let text = text::decode(body)
+        .and_then(Decoded::exact)
+        .map_err(|error| format!("the body is not a JSON object ({error})"))?;
+    let body = text.as_bytes();
 
     // PHP encodes an empty object as an empty list.
     if serde_json::from_slice::<[Value; 0]>(body).is_ok() {
