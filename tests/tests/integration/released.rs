@@ -19,6 +19,7 @@ use crate::hooks::delivery::Endpoint;
 use crate::site::{
     STORES, admin, admin_json, append_config, check_contains, start_restoring, until,
 };
+use crate::upgrade::expect_same_state;
 
 /// The directories of all released versions.
 fn released() -> Vec<PathBuf> {
@@ -265,6 +266,38 @@ fn data_dirs_of_released_versions_open_without_loss() {
 }
 
 #[test]
+fn nodes_that_stopped_at_different_indexes_reach_the_same_state() {
+    for archive in released_files("store-uneven.tar.gz") {
+        let (mut cluster, dir) = lay_out(3, &["fe-a", "fe-b"]);
+        unpack(&archive, dir.path());
+        for name in STORES {
+            append_config(&cluster, name, &lookup_tables(&cluster));
+        }
+
+        // The node that is far behind is needed for the first quorum.
+        for name in ["store-3", "store-2"] {
+            cluster.start(name).unwrap();
+        }
+        cluster.leader().unwrap();
+        cluster.start("store-1").unwrap();
+
+        let active = active_leases(&mut cluster);
+        let expected =
+            std::fs::read_to_string(archive.with_file_name("uneven-leases.tsv")).unwrap();
+        assert!(!expected.is_empty());
+        for line in expected.lines() {
+            let (lease, duid) = line.split_once('\t').unwrap();
+            assert_eq!(hex(&active[&lease.parse().unwrap()]), duid, "{lease}");
+        }
+        expect_same_state(&mut cluster, &binary());
+    }
+}
+
+fn hex(bytes: &[u8]) -> String {
+    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
+}
+
+#[test]
 fn leases_in_the_journals_of_released_frontends_reach_the_store() {
     for journals in released_files("frontend-journals.tar.gz") {
         let version = journals.parent().unwrap();
@@ -281,8 +314,7 @@ fn leases_in_the_journals_of_released_frontends_reach_the_store() {
         let mut added = Vec::new();
         for (prefix, duid) in &after {
             if !before.contains_key(prefix) {
-                let duid: String = duid.iter().map(|byte| format!("{byte:02x}")).collect();
-                added.push(format!("{prefix}\t{duid}"));
+                added.push(format!("{prefix}\t{}", hex(duid)));
             }
         }
         let mut expected: Vec<&str> = expected.lines().collect();

@@ -68,7 +68,7 @@ fn wait_for_store(cluster: &mut LocalCluster, name: &str) {
 }
 
 /// Checks that all store nodes have the same state, whichever versions applied the log.
-fn expect_same_state(cluster: &mut LocalCluster, program: &Path) {
+pub(crate) fn expect_same_state(cluster: &mut LocalCluster, program: &Path) {
     let layout = cluster.layout();
     let profile = std::fs::read_to_string(layout.profile_file()).unwrap();
     let (_, certificates) = profile.split_once("[tls]").unwrap();
