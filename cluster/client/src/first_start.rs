@@ -47,7 +47,7 @@ impl FirstStart {
     }
 
     /// Whether the file exists and has not expired. It has a time limit because it stays behind if the site is only
-    /// ever used through copies of its profile. A file that release 0.3.0 wrote has no limit.
+    /// ever used through copies of its profile. A file without a time has no limit.
     fn is_valid(&self) -> bool {
         let Ok(text) = fs::read_to_string(&self.0) else {
             return self.0.exists();

@@ -4,7 +4,6 @@
 
 pub mod direct;
 mod extra;
-mod filter;
 mod numbers;
 mod record;
 mod stored_extra;

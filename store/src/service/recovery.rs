@@ -223,7 +223,7 @@ impl RecoveryService {
             draft.append(&piece.octets).map_err(|e| self.failed(e))?;
         }
 
-        let report = spawn_blocking(|| draft.verify_and_persist(false))
+        let report = spawn_blocking(|| draft.verify_and_persist())
             .await
             .map_err(|e| self.failed(e))?;
         let cluster = report

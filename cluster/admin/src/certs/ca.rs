@@ -216,7 +216,7 @@ impl CertificateAuthority {
         Ok(text)
     }
 
-    /// Signs the CA's certificate again, without the path length limit that releases up to 0.2.0 set. Leasehold ignores
+    /// Signs the CA's certificate again, without the path length limit that an old CA has. Leasehold ignores
     /// that limit on a root, so only other TLS libraries need the new file.
     fn allow_intermediates(&self, validity: [i64; 2]) -> Result<(), CertsError> {
         let key = self.issuer.key();

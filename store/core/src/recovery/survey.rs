@@ -176,21 +176,6 @@ impl Survey {
                 .all(|node| node.info.election_blocked.is_empty())
     }
 
-    /// Whether a frontend runs release 0.1.0, which cannot hand over its leases.
-    pub fn lacks_handover(&self, frontend: &str) -> bool {
-        // A connected frontend sends no further Hello, so old ones count too.
-        let latest = self
-            .nodes
-            .iter()
-            .flat_map(|node| &node.info.hellos)
-            .filter_map(|seen| Some((seen.age_ms, seen.hello.as_ref()?)))
-            .filter(|(_, hello)| hello.frontend == frontend)
-            .min_by_key(|(age_ms, _)| *age_ms);
-
-        // Host reservations and the handover came with the same release.
-        latest.is_some_and(|(_, hello)| !hello.knows_hosts)
-    }
-
     /// The frontends that are trying to connect, with their sessions. A restarted frontend has none.
     pub fn frontends(&self) -> BTreeMap<String, Option<v1::PreviousSession>> {
         let mut seen: Vec<_> = self

@@ -260,18 +260,8 @@ impl Draft {
     }
 
     /// Verifies the file as a restore would and renames it to the target. On error, an existing target is kept.
-    pub fn verify_and_persist(self, needs_history: bool) -> Result<ExportReport, ExportError> {
+    pub fn verify_and_persist(self) -> Result<ExportReport, ExportError> {
         let (header, report) = verify(&self.path)?;
-        if needs_history && report.history.is_none() {
-            let detail =
-                "the store node's release cannot back up the lease history: upgrade it first"
-                    .to_owned();
-            return Err(ExportError::Damaged {
-                path: self.target.clone(),
-                detail,
-            });
-        }
-
         refuse_older(&header, &self.target)?;
         self.persist().map(|()| report)
     }

@@ -195,9 +195,7 @@ impl BackupArguments {
 
         progress.set_message("received, verifying");
         Self::keep_other_cluster(&to.file, status.cluster_id)?;
-        let report = draft
-            .verify_and_persist(self.history)
-            .map_err(Failure::other)?;
+        let report = draft.verify_and_persist().map_err(Failure::other)?;
         Ok(Self::view(to, report))
     }
 
