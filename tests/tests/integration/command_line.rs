@@ -164,7 +164,7 @@ fn lists_are_filtered_in_every_format_and_fit_the_terminal() {
         "hosts add scanner --duid 00030001525400123457 --link lan",
     );
     for (list, condition, kept, excluded) in [
-        ("pools", "pool~ADDR", "addresses", "prefixes"),
+        ("pools", "name~ADDR", "addresses", "prefixes"),
         ("frontends", "name!=fe-a", "fe-b", "fe-a"),
         ("ranges", "pool=prefixes", "prefixes", "addresses"),
         ("events", "subject=pair", "pair", "store-1"),

@@ -353,7 +353,7 @@ fn samples_and_the_audit_record_survive_a_change_of_leader(site: &mut Site, api:
         .as_array()
         .unwrap()
     {
-        assert_eq!(record["result"], "done");
+        assert_eq!(record["record"]["result"], "done");
     }
 }
 

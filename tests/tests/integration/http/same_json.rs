@@ -242,21 +242,23 @@ fn followed_leases_agree(site: &Recorded) {
     let mut messages = BufReader::new(follower.0.stderr.take().unwrap()).lines();
     messages.next().unwrap().unwrap();
 
-    let ended = admin_json(&site.cluster, &["leases", "end", ADDRESS]);
+    let active = items(&site.api, "leases?state=active&pool=addresses");
+    let address = active[0]["address"].as_str().unwrap();
+    let ended = admin_json(&site.cluster, &["leases", "end", address]);
     assert_eq!(
         ended,
-        site.api.get(&format!("/v1/leases/{ADDRESS}")).expect(200)
+        site.api.get(&format!("/v1/leases/{address}")).expect(200)
     );
 
     let mut printed = BufReader::new(follower.0.stdout.take().unwrap())
         .lines()
         .map(|line| serde_json::from_str::<Value>(&line.unwrap()).unwrap())
-        .find(|lease| lease["resource"]["address"] == ADDRESS)
+        .find(|lease| lease["resource"]["address"] == address)
         .unwrap();
     let served = std::iter::from_fn(|| watch.next_event())
         .take(100)
         .flat_map(|event| event.data["leases"].as_array().unwrap().clone())
-        .find(|lease| lease["resource"]["address"] == ADDRESS)
+        .find(|lease| lease["resource"]["address"] == address)
         .unwrap();
 
     // A line also has the position of its event.
