@@ -119,20 +119,7 @@ fn main() -> Result<(), Box<dyn Error>> {
         .type_attribute(".leasehold.v1.TraceIa", "#[derive(Eq)]")
         .type_attribute(".leasehold.v1.TraceReport", "#[derive(Eq)]")
         .type_attribute(".leasehold.v1.UnservedReport", "#[derive(Eq)]")
-        // The CLI serialises these directly, to files and as JSON.
-        .type_attribute(".leasehold.v1.FrontendInfo", "#[derive(serde::Serialize)]")
-        .field_attribute(".leasehold.v1.FrontendInfo.activity", "#[serde(skip)]")
-        .field_attribute(
-            ".leasehold.v1.FrontendInfo.client_interfaces",
-            "#[serde(skip)]",
-        )
-        .field_attribute(
-            ".leasehold.v1.FrontendInfo.relay_interfaces",
-            "#[serde(skip)]",
-        )
-        .type_attribute(".leasehold.v1.StoreNodeInfo", "#[derive(serde::Serialize)]")
-        .type_attribute(".leasehold.v1.TrafficSample", "#[derive(serde::Serialize)]")
-        .type_attribute(".leasehold.v1.PoolSample", "#[derive(serde::Serialize)]")
+        // Written to network files.
         .type_attribute(".leasehold.v1.Zone", "#[derive(serde::Serialize)]")
         .field_attribute(
             ".leasehold.v1.Zone.key",

@@ -70,16 +70,6 @@ impl Identifiers {
         Self::of_client(lease.binding.duid.as_bytes(), lease.extra.as_ref())
     }
 
-    /// Empty if the lease is invalid.
-    #[must_use]
-    pub fn of_info(info: &v1::LeaseInfo) -> Self {
-        let lease = info
-            .lease
-            .as_ref()
-            .and_then(|lease| Lease::try_from(lease).ok());
-        lease.as_ref().map_or_else(Self::new, Self::of_lease)
-    }
-
     /// The identifiers of a lease or registration.
     #[must_use]
     pub fn of_client(duid: &[u8], extra: Option<&LeaseExtra>) -> Self {

@@ -385,12 +385,7 @@ impl Command {
                 host: host.as_ref().map(Into::into),
                 working_set: working_set.as_deref().map(Into::into),
             }),
-            Self::JournalBatch { offer, batch } => Body::JournalBatch(Box::new(v1::JournalBatch {
-                frontend: offer.frontend.as_str().to_owned(),
-                host: Some((&offer.host).into()),
-                journal: Some((&offer.journal).into()),
-                batch: Some(batch.as_ref().into()),
-            })),
+            Self::JournalBatch { offer, batch } => Body::JournalBatch(offer.to_wire(batch).into()),
             Self::RestoreRows { first, rows } => Body::Restore(v1::RestoreRows {
                 first: *first,
                 rows: rows.to_wire(),
@@ -526,6 +521,15 @@ impl JournalOffer {
             host: required(raw.host.as_ref(), "host")?.try_into()?,
             journal: required(raw.journal.as_ref(), "journal")?.try_into()?,
         })
+    }
+
+    fn to_wire(&self, batch: &SessionBatch) -> v1::JournalBatch {
+        v1::JournalBatch {
+            frontend: self.frontend.as_str().to_owned(),
+            host: Some((&self.host).into()),
+            journal: Some((&self.journal).into()),
+            batch: Some(batch.into()),
+        }
     }
 }
 
