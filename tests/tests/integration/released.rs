@@ -289,7 +289,7 @@ fn nodes_that_stopped_at_different_indexes_reach_the_same_state() {
             let (lease, duid) = line.split_once('\t').unwrap();
             assert_eq!(hex(&active[&lease.parse().unwrap()]), duid, "{lease}");
         }
-        expect_same_state(&mut cluster, &binary());
+        expect_same_state(&mut cluster);
     }
 }
 

@@ -3,15 +3,16 @@
 mod rolling;
 mod stopped;
 
-use std::path::{Path, PathBuf};
+use std::net::SocketAddrV6;
+use std::path::Path;
 
-use leasehold_load::local::LocalCluster;
+use leasehold_load::local::{Layout, LocalCluster};
 use leasehold_proto::v1;
-use leasehold_tests::cluster::{TIMEOUT, Timeouts, configure, lay_out_with};
-use leasehold_tests::released::{admin, json, strip_volatile};
-use serde_json::Value;
+use leasehold_store_formats::export::{self, Export};
+use leasehold_tests::cluster::{TIMEOUT, Timeouts, binary, configure, lay_out_with};
+use leasehold_tests::released::admin;
 
-use crate::site::STORES;
+use crate::site::{STORES, until};
 
 const FRONTENDS: [&str; 2] = ["fe-a", "fe-b"];
 
@@ -67,43 +68,51 @@ fn wait_for_store(cluster: &mut LocalCluster, name: &str) {
         .unwrap();
 }
 
-/// Checks that all store nodes have the same state, whichever versions applied the log.
-pub(crate) fn expect_same_state(cluster: &mut LocalCluster, program: &Path) {
-    let layout = cluster.layout();
-    let profile = std::fs::read_to_string(layout.profile_file()).unwrap();
-    let (_, certificates) = profile.split_once("[tls]").unwrap();
-    let profiles: Vec<PathBuf> = layout
-        .stores()
-        .iter()
-        .map(|(name, address)| {
-            let file = layout.dir().join(format!("admin-{name}.toml"));
-            std::fs::write(
-                &file,
-                format!("[admin]\nstore = [\"{address}\"]\n\n[tls]{certificates}"),
-            )
-            .unwrap();
-            file
-        })
-        .collect();
-    cluster
-        .wait_until("the same state on all store nodes", TIMEOUT, |_| {
-            for args in [
-                &["leases"][..],
-                &["ranges"],
-                &["pools"],
-                &["conflicts"],
-                &["network", "show"],
-            ] {
-                let args = [&["--stale"], args].concat();
-                let states: Vec<Value> = profiles
-                    .iter()
-                    .map(|profile| strip_volatile(json("state", &admin(program, profile, &args))))
-                    .collect();
-                if states.iter().any(|other| *other != states[0]) {
-                    return Err(format!("{args:?} differ"));
-                }
-            }
-            Ok(Some(()))
-        })
-        .unwrap();
+/// A backup of one node's own state.
+fn state_of(layout: &Layout, name: &str, address: SocketAddrV6) -> Option<Export> {
+    let shared = std::fs::read_to_string(layout.profile_file()).unwrap();
+    let (_, certificates) = shared.split_once("[tls]").unwrap();
+    let profile = layout.dir().join(format!("admin-{name}.toml"));
+    let text = format!("[admin]\nstore = [\"{address}\"]\n\n[tls]{certificates}");
+    std::fs::write(&profile, text).unwrap();
+
+    let file = layout.dir().join(format!("{name}.backup"));
+    let output = admin(
+        &binary(),
+        &profile,
+        &["backup", "--stale", file.to_str().unwrap()],
+    );
+    output
+        .status
+        .success()
+        .then(|| export::read(&file).unwrap())
+}
+
+/// Checks that all store nodes have the same rows at one log index, whichever versions applied the log.
+pub(crate) fn expect_same_state(cluster: &mut LocalCluster) {
+    until(cluster, "all store nodes to be at one index", |cluster| {
+        let layout = cluster.layout();
+        let states: Option<Vec<Export>> = std::thread::scope(|scope| {
+            let nodes = layout.stores().iter();
+            let backups = Vec::from_iter(
+                nodes.map(|(name, address)| scope.spawn(|| state_of(layout, name, *address))),
+            );
+            backups
+                .into_iter()
+                .map(|backup| backup.join().unwrap())
+                .collect()
+        });
+        let states = states.ok_or("a backup failed")?;
+
+        let indexes = Vec::from_iter(states.iter().map(|state| state.header.applied_index));
+        if indexes.iter().any(|index| *index != indexes[0]) {
+            return Err(format!("they are at {indexes:?}"));
+        }
+        assert!(
+            states.iter().all(|state| state.rows == states[0].rows),
+            "the rows differ at {}",
+            indexes[0]
+        );
+        Ok(())
+    });
 }

@@ -206,7 +206,7 @@ fn rolling_upgrade(timeouts: Timeouts) {
         let after = frontend_status(cluster, &binary(), "fe-a");
         expect_fields("frontend-status", &before, &after);
     });
-    expect_same_state(&mut cluster, &binary());
+    expect_same_state(&mut cluster);
     let status = cluster.status().unwrap();
     assert!(
         status.cluster_id != 0 && status.data_loss.is_empty(),
@@ -290,7 +290,7 @@ fn led_by_an_upgraded_node(old: &Path) -> (LocalCluster, tempfile::TempDir) {
         .unwrap();
     expect_clean("a new leader of released nodes", &outcome);
     cluster.check_alive().unwrap();
-    expect_same_state(&mut cluster, old);
+    expect_same_state(&mut cluster);
     (cluster, dir)
 }
 
@@ -320,7 +320,7 @@ fn a_store_node_that_is_upgraded_first_can_lead_released_ones_and_be_downgraded(
     }
 
     replace_binary(&mut cluster, "store-1", &old);
-    expect_same_state(&mut cluster, &old);
+    expect_same_state(&mut cluster);
     assert_eq!(
         admin_json(&cluster, &["hosts"])["hosts"][0]["name"],
         "printer"

@@ -96,7 +96,7 @@ fn stopped_upgrade(release: &str) {
     assert!(common >= 100, "{common} leases of returning clients");
     expect_all_committed(&mut cluster, &[&early, &late, &returning, &new]);
 
-    expect_same_state(&mut cluster, &binary());
+    expect_same_state(&mut cluster);
     assert_eq!(cluster.status().unwrap().data_loss, []);
 }
 
@@ -120,7 +120,7 @@ fn an_upgraded_node_refuses_a_running_older_cluster_and_can_go_back() {
     stop(&mut cluster, upgraded);
     start(&mut cluster, upgraded, &old);
     wait_for_store(&mut cluster, upgraded);
-    cluster.check_alive().unwrap();
+    expect_same_state(&mut cluster);
 }
 
 #[test]
