@@ -103,19 +103,6 @@ fn taken_offer_is_replaced_by_its_owner() {
     assert_eq!(replies[0].na().one(), prefix(SUBSTITUTE));
 }
 
-// Covers FO-110.
-#[test]
-fn older_release_answers_a_referral_with_a_record_or_a_denial() {
-    let mut fx = standby();
-    fx.lease(OFFERED, DUID, 1, LeaseState::Active);
-    assert_eq!(fx.engine.counters().replies, 1);
-
-    let mut fx = standby();
-    let inquiry = take_referrals(&mut fx).remove(0).inquiry;
-    let replies = fx.apply(FromStore::Denied(inquiry));
-    assert_ne!(replies[0].na().one(), prefix(OFFERED));
-}
-
 // Covers FO-910.
 #[test]
 fn owner_completes_a_referral_after_its_one_lease_is_committed() {

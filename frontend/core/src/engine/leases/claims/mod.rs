@@ -214,9 +214,6 @@ impl Claims {
         inquiry: &Inquiry,
         notifications: &mut Vec<Notification>,
     ) {
-        // Older releases answer a referral as an inquiry.
-        self.complete_referral(now, &inquiry.binding, notifications);
-
         let Some(state) = self.inquiries.by_prefix.get_mut(&inquiry.prefix) else {
             return;
         };

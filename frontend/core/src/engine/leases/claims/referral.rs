@@ -71,8 +71,6 @@ impl Claims {
             };
             all.insert(referral.inquiry.binding.clone(), sent);
             self.inquiries.to_send.push(ToStore::Referral(referral));
-            // An older store treats a referral as an inquiry, which it answers only after a batch.
-            self.inquiries.wants_batch = true;
         }
         true
     }
@@ -89,20 +87,6 @@ impl Claims {
         {
             sent.is_complete = true;
             sent.expires = now + INQUIRY_TTL;
-            self.notify_if_decided(binding, notifications);
-        }
-    }
-
-    /// Ends a referral whose IA has received the named lease. Older releases send no completion in that case.
-    pub(in crate::engine::leases) fn resolve_referral(
-        &mut self,
-        binding: &BindingKey,
-        prefix: Prefix,
-        notifications: &mut Vec<Notification>,
-    ) {
-        let all = &mut self.inquiries.referrals.sent;
-        if all.get(binding).is_some_and(|sent| sent.prefix == prefix) {
-            all.remove(binding);
             self.notify_if_decided(binding, notifications);
         }
     }

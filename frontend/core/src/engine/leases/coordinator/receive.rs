@@ -291,8 +291,6 @@ impl Leases {
                     }
                     if lease.state == LeaseState::Active {
                         self.claims.resolve_inquiry(lease.prefix, notifications);
-                        self.claims
-                            .resolve_referral(&lease.binding, lease.prefix, notifications);
                     }
                 }
                 StoreEvent::Forgotten(lease) => {
