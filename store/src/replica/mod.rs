@@ -75,6 +75,8 @@ pub(crate) struct Replica {
     pub(crate) audit_queue: AuditQueue,
     /// The process information last reported by each frontend.
     pub(crate) frontend_processes: BTreeMap<FrontendId, v1::ProcessInfo>,
+    /// The frontends whose last Hello was refused because their release is too old.
+    pub(crate) outdated_frontends: BTreeSet<FrontendId>,
     sampler: Sampler,
     pub(crate) wall_clock: WallClock,
     pub(crate) history: Option<Arc<History>>,
@@ -132,6 +134,7 @@ impl Replica {
             pending_events: VecDeque::new(),
             audit_queue: AuditQueue::default(),
             frontend_processes: BTreeMap::new(),
+            outdated_frontends: BTreeSet::new(),
             last_event_proposed: 0,
             sampler: Sampler::default(),
             wall_clock: WallClock::default(),

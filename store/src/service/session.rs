@@ -102,7 +102,7 @@ impl FrontendSession for SessionService {
         let hellos = Arc::clone(&self.hellos);
         tokio::spawn(async move {
             let mut messages = request.into_inner();
-            match read_hello(&mut messages, &caller, &hellos).await {
+            match read_hello(&mut messages, &caller, &hellos, &replica).await {
                 Ok(hello)
                     if hello.resume_epoch.is_none()
                         && opens_too_often(&replica, &hello.frontend) =>
@@ -264,6 +264,7 @@ async fn read_hello(
     messages: &mut Messages,
     caller: &Caller,
     hellos: &Hellos,
+    replica: &SharedReplica,
 ) -> Result<Hello, NoHello> {
     let protocol = |detail: &str| NoHello::refused(RefusalReason::Protocol, detail);
     let first = match tokio::time::timeout(HELLO_TIMEOUT, messages.message()).await {
@@ -289,14 +290,17 @@ async fn read_hello(
         return Err(NoHello::refused(RefusalReason::Forbidden, status.message()));
     }
 
+    let frontend =
+        FrontendId::new(&hello.frontend).map_err(|error| protocol(&error.to_string()))?;
     if hello.level < FRONTEND_LEVEL {
         let detail = format!(
-            "frontend `{}` runs a release before 0.5.0, which this store does not serve: upgrade the frontend; \
-             see \"Upgrade an older release\" in docs/guides/maintenance.md",
-            hello.frontend
+            "frontend `{frontend}` runs a release before 0.5.0, which this store does not serve: upgrade the \
+             frontend; see \"Upgrade an older release\" in docs/guides/maintenance.md"
         );
+        replica.lock().outdated_frontends.insert(frontend);
         return Err(NoHello::refused(RefusalReason::Forbidden, &detail));
     }
+    replica.lock().outdated_frontends.remove(&frontend);
 
     match ToStore::try_from(&first) {
         Ok(ToStore::Hello(valid)) => {

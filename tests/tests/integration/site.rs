@@ -70,6 +70,13 @@ pub(crate) fn check_contains(text: String, expected: &str) -> Result<(), String>
 
 /// Obtains addresses for new clients and waits until the leases are committed.
 pub(crate) fn obtain_leases(cluster: &mut LocalCluster, clients: u32, seed: u64) -> Outcome {
+    let outcome = serve_clients(cluster, clients, seed);
+    expect_all_committed(cluster, &[&outcome]);
+    outcome
+}
+
+/// Like [`obtain_leases`], but does not wait for the store.
+pub(crate) fn serve_clients(cluster: &mut LocalCluster, clients: u32, seed: u64) -> Outcome {
     let plan = Plan {
         seed,
         ..new_client_plan(cluster, clients, Duration::from_secs(1))
@@ -90,7 +97,6 @@ pub(crate) fn obtain_leases(cluster: &mut LocalCluster, clients: u32, seed: u64)
     run.finish_early();
     let outcome = run.join().unwrap();
     expect_clean("new clients", &outcome);
-    expect_all_committed(cluster, &[&outcome]);
     outcome
 }
 

@@ -46,8 +46,11 @@ pub(crate) enum StateFilter {
     Active = v1::LeaseState::Active as isize,
     Expired = v1::LeaseState::Expired as isize,
     Released = v1::LeaseState::Released as isize,
+    // JSON spells these states with an underscore.
+    #[value(alias = "pending_free")]
     PendingFree = v1::LeaseState::PendingFree as isize,
     Free = v1::LeaseState::Free as isize,
+    #[value(alias = "free_backup")]
     FreeBackup = v1::LeaseState::FreeBackup as isize,
     Abandoned = v1::LeaseState::Abandoned as isize,
     Reset = v1::LeaseState::Reset as isize,

@@ -86,6 +86,9 @@ codes! {
 
     DataLoss("data_loss", Action, Frontends, "reports of data loss"):
         "run `leasehold recover`, with your latest backup if you have one";
+    ReleaseUnsupported("release_unsupported", Action, Versions, "processes run a release before 0.5.0"):
+        "upgrade and restart a frontend that is named. If a store node is named, stop the cluster to upgrade it; \
+         see docs/guides/maintenance.md#upgrade-an-older-release";
     NoLeader("no_leader", Action, Quorum, "store nodes have no leader"):
         "leave the frontends running. Run `systemctl start leasehold-store` on stopped nodes, and check the \
          connections between them. If their data is lost, run `leasehold recover`. If one of two nodes is lost or \

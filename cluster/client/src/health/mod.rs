@@ -16,7 +16,7 @@ use leasehold_proto::v1::WarningCode;
 pub use code::{Check, Code, Severity};
 use finding::Problems;
 pub use finding::{Finding, sections};
-pub use processes::CLOCK_SKEW_MAX_MS;
+pub use processes::{CLOCK_SKEW_MAX_MS, is_unsupported};
 pub use snapshot::Snapshot;
 
 /// Returns one finding for each kind of problem, most urgent first.
@@ -29,7 +29,8 @@ pub fn assess(cluster: &Snapshot) -> Vec<Finding> {
         if !matches!(
             warning.code(),
             WarningCode::NodesUnreachable | WarningCode::PoolFull
-        ) {
+        ) && !processes::is_refusal(warning)
+        {
             problems.add(warning.code().into(), warning.text.clone());
         }
     }
@@ -41,13 +42,17 @@ pub fn assess(cluster: &Snapshot) -> Vec<Finding> {
         );
     }
 
+    let has_refused_processes = processes::releases(status, &mut problems);
     processes::quorum(cluster, &mut problems);
     processes::clocks(cluster, &mut problems);
     processes::trust(status, &mut problems);
 
     // After data loss, the usual remedies would destroy the frontends' copy of the leases.
     if !status.leader.is_empty() && status.data_loss.is_empty() {
-        service::frontends(cluster, &mut problems);
+        // A frontend that is refused for its release must be restarted, unlike one that is disconnected.
+        if !has_refused_processes {
+            service::frontends(cluster, &mut problems);
+        }
         service::pools(cluster, &mut problems);
     }
 

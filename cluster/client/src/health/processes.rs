@@ -1,5 +1,6 @@
-//! Rules for the cluster's processes: quorum, clocks and trust.
+//! Rules for the cluster's processes: releases, quorum, clocks and trust.
 
+use leasehold_proto::process::release_order;
 use leasehold_proto::time::format_millis;
 use leasehold_proto::v1;
 use leasehold_proto_grpc::identity::Role;
@@ -10,6 +11,37 @@ use super::snapshot::Snapshot;
 
 /// Matches the alert `LeaseholdClockWrong`. A process's report may be a few seconds old.
 pub const CLOCK_SKEW_MAX_MS: u64 = 10_000;
+
+/// The oldest release whose processes work with those of this one.
+const PREVIOUS_RELEASE: &str = "0.5.0";
+
+/// Whether a process is too old to work with those of this release.
+pub fn is_unsupported(process: &v1::ProcessInfo) -> bool {
+    !process.version.is_empty() && release_order(&process.version) < release_order(PREVIOUS_RELEASE)
+}
+
+/// Whether the store reports a frontend that it refuses for its release.
+pub(super) fn is_refusal(warning: &v1::Warning) -> bool {
+    warning.code() == v1::WarningCode::UpgradeIncomplete && !warning.subject.is_empty()
+}
+
+/// Reports the processes whose release is too old. Returns whether there are any.
+pub(super) fn releases(status: &v1::StatusAnswer, problems: &mut Problems) -> bool {
+    let nodes = reports(status)
+        .filter(|(process, info)| is_store(process) && is_unsupported(info))
+        .map(|(process, info)| format!("store node {} runs {}", process.name, info.version));
+    let refusals = status
+        .coded_warnings
+        .iter()
+        .filter(|warning| is_refusal(warning));
+
+    let mut has_any = false;
+    for text in nodes.chain(refusals.map(|warning| warning.text.clone())) {
+        problems.add(Code::ReleaseUnsupported, text);
+        has_any = true;
+    }
+    has_any
+}
 
 pub(super) fn quorum(cluster: &Snapshot, problems: &mut Problems) {
     let down = Vec::from_iter(

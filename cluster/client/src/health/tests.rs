@@ -227,6 +227,22 @@ fn the_remedy_for_a_missing_frontend_depends_on_the_cause() {
 }
 
 #[test]
+fn a_release_that_is_too_old_replaces_the_advice_for_a_missing_frontend() {
+    let mut cluster = healthy();
+    cluster.status.relationships[0].state = "PARTNER-DOWN".into();
+    cluster.frontends[0].heard = Some(false);
+    cluster.status.coded_warnings = vec![Warning {
+        subject: "fe".into(),
+        ..Warning::new(WarningCode::UpgradeIncomplete, "fe is refused".into())
+    }];
+    expect(&cluster, &[Code::ReleaseUnsupported], "fe is refused");
+
+    cluster.status.coded_warnings.clear();
+    cluster.status.processes[0].info.as_mut().unwrap().version = "0.4.0".into();
+    expect(&cluster, &[Code::ReleaseUnsupported], "s1 runs 0.4.0");
+}
+
+#[test]
 fn an_old_report_is_not_a_wrong_clock() {
     let mut cluster = healthy();
     report(&mut cluster, 3).unix_ms -= 60_000;

@@ -245,7 +245,7 @@ impl NodeResponse {
         (time > 0).then(|| i128::from(time) - i128::from(time.min(after).max(before)))
     }
 
-    fn process_info(&self, role: Role, name: &str) -> Option<&v1::ProcessInfo> {
+    pub(super) fn process_info(&self, role: Role, name: &str) -> Option<&v1::ProcessInfo> {
         let mut processes = self.status.processes.iter();
         processes
             .find(|process| process.role == role.as_str() && process.name == name)?

@@ -2,7 +2,9 @@
 
 use std::collections::BTreeSet;
 
+use leasehold_client::health::is_unsupported;
 use leasehold_common::exit::ExitKind;
+use leasehold_proto_grpc::identity::Role;
 
 use super::scan::{ClusterScan, NodeResponse, UnreachableNode};
 use crate::doctor::report::{Verdict, finding};
@@ -33,7 +35,15 @@ pub(super) fn connectivity(scan: &ClusterScan) -> Vec<Verdict> {
             continue;
         }
 
+        // An upgraded node refuses one that is too old, which the check of the versions reports.
         let caller = &from.status.node;
+        if from
+            .process_info(Role::Store, caller)
+            .is_some_and(is_unsupported)
+        {
+            continue;
+        }
+
         for to in &from.nodes {
             if to.reachable || scan.response_from(&to.name).is_none() {
                 continue;

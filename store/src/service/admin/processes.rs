@@ -1,6 +1,7 @@
 //! Self-reported process information, and warnings about reported problems and mixed releases.
 
 use leasehold_proto::process::release_order;
+use leasehold_proto::types::FrontendId;
 use leasehold_proto::v1::{HeardProcess, Warning, WarningCode};
 use leasehold_proto_grpc::identity::Role;
 use leasehold_proto_grpc::process::unix_ms;
@@ -52,7 +53,26 @@ pub(super) fn warnings(replica: &Replica, nodes: &Processes) -> Vec<Warning> {
 
     let mixed = mixed_releases(nodes, &frontends)
         .map(|text| Warning::new(WarningCode::UpgradeIncomplete, text));
-    problems.chain(mixed).collect()
+    problems
+        .chain(mixed)
+        .chain(outdated_frontends(replica))
+        .collect()
+}
+
+/// One warning for each frontend that is refused for its release. The subject distinguishes it from a rolling upgrade.
+fn outdated_frontends(replica: &Replica) -> impl Iterator<Item = Warning> {
+    let is_missing = |name: &&FrontendId| {
+        replica.machine.is_configured(name) && !replica.manager.is_connected(name)
+    };
+    replica
+        .outdated_frontends
+        .iter()
+        .filter(is_missing)
+        .map(|name| Warning {
+            code: WarningCode::UpgradeIncomplete.into(),
+            subject: name.to_string(),
+            text: format!("{name} is refused because it runs a release before 0.5.0"),
+        })
 }
 
 /// Advises what to upgrade next if the processes run different releases.

@@ -1,11 +1,17 @@
 //! Upgrades from the releases before the latest, whose clusters must be stopped.
 
+use std::collections::BTreeSet;
+
+use leasehold_load::Outcome;
 use leasehold_load::local::LocalCluster;
-use leasehold_tests::cluster::{TIMEOUT, Timeouts, active_leases, binary, expect_all_committed};
+use leasehold_proto::lease::Lease;
+use leasehold_proto::types::Prefix;
+use leasehold_proto::v1;
+use leasehold_tests::cluster::{TIMEOUT, Timeouts, binary, expect_all_committed};
 use leasehold_tests::released::program;
 
 use super::{FRONTENDS, expect_same_state, released_cluster, start, stop, wait_for_store};
-use crate::site::{STORES, check_contains, obtain_leases, until};
+use crate::site::{STORES, admin, check_contains, obtain_leases, serve_clients, until};
 
 #[test]
 #[ignore = "suite: upgrades"]
@@ -48,17 +54,58 @@ fn wait_for_log(cluster: &mut LocalCluster, name: &str, text: &str) {
     );
 }
 
+/// The prefixes of all leases, from the one listing that every release has.
+fn listed_leases(cluster: &mut LocalCluster) -> BTreeSet<Prefix> {
+    let listed = cluster.query("the leases", async |access| {
+        let listing = access.call(async |mut store| {
+            let mut response = store.list_leases(v1::ListLeasesRequest::default()).await?;
+            let mut prefixes = BTreeSet::new();
+            while let Some(info) = response.get_mut().message().await? {
+                prefixes.insert(Lease::try_from(&info.lease.unwrap()).unwrap().prefix);
+            }
+            Ok(response.map(|_| prefixes))
+        });
+        listing.await
+    });
+    listed.unwrap()
+}
+
+fn wait_for_commit(cluster: &mut LocalCluster, clients: &Outcome) {
+    let is_committed = |cluster: &mut LocalCluster| {
+        let listed = listed_leases(cluster);
+        let has_all = clients
+            .held
+            .iter()
+            .all(|held| listed.contains(&held.prefix));
+        Ok(has_all.then_some(()))
+    };
+    cluster
+        .wait_until("the leases in the store", TIMEOUT, is_committed)
+        .unwrap();
+}
+
+/// Waits until `status` names the cause of a refusal.
+fn wait_for_finding(cluster: &mut LocalCluster, text: &str) {
+    until(cluster, "the finding", |cluster| {
+        let output = admin(cluster, &["status", "--check"]);
+        let printed = String::from_utf8(output.stdout).unwrap();
+        check_contains(printed.clone(), "release_unsupported")?;
+        check_contains(printed, text)
+    });
+}
+
 /// The nodes stop at three different indexes, and with entries that their rows lack.
 fn stopped_upgrade(release: &str) {
     let (mut cluster, _dir) = released_cluster(&program(release), Timeouts::Generous);
     let leader = cluster.leader().unwrap();
     let [far_behind, behind] = followers(&mut cluster);
 
-    let early = obtain_leases(&mut cluster, 100, 1);
+    let early = serve_clients(&mut cluster, 100, 1);
+    wait_for_commit(&mut cluster, &early);
     cluster.kill(far_behind).unwrap();
-    let late = obtain_leases(&mut cluster, 100, 2);
+    let late = serve_clients(&mut cluster, 100, 2);
+    wait_for_commit(&mut cluster, &late);
     stop(&mut cluster, "fe-a");
-    let before = active_leases(&mut cluster);
 
     // Without a quorum, the last batch of fe-b stays uncommitted in the leader's log.
     cluster.kill(behind).unwrap();
@@ -71,7 +118,7 @@ fn stopped_upgrade(release: &str) {
     for name in STORES {
         wait_for_store(&mut cluster, name);
     }
-    assert_eq!(active_leases(&mut cluster), before);
+    expect_all_committed(&mut cluster, &[&early, &late]);
 
     for name in FRONTENDS {
         start(&mut cluster, name, &binary());
@@ -114,6 +161,7 @@ fn an_upgraded_node_refuses_a_running_older_cluster_and_can_go_back() {
     for name in [upgraded, &leader] {
         wait_for_log(&mut cluster, name, "cannot be upgraded while it runs");
     }
+    wait_for_finding(&mut cluster, "runs 0.4.0");
     obtain_leases(&mut cluster, 20, 2);
     assert_eq!(cluster.leader().unwrap(), leader);
 
@@ -144,6 +192,7 @@ fn older_frontends_and_stores_are_refused_until_they_are_upgraded() {
         start(&mut cluster, name, &binary());
     }
     wait_for_log(&mut cluster, "fe-b", "`fe-b` runs a release before 0.5.0");
+    wait_for_finding(&mut cluster, "fe-b is refused");
 
     cluster.stop("fe-b", TIMEOUT).unwrap();
     start(&mut cluster, "fe-b", &binary());
