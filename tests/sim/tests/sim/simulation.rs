@@ -94,7 +94,6 @@ fn no_address_has_two_subscribers_with_more_seeds() {
             ("history checks", counts.history_checks),
             ("commit stalls", counts.commit_stalls),
             ("narrow links", counts.narrow_links),
-            ("format upgrades", counts.format_upgrades),
             ("auto steps", counts.auto_steps),
             ("clusters restored", counts.clusters_restored),
             ("frontend power cuts", counts.frontend_power_cuts),
@@ -223,6 +222,7 @@ fn checker_detects_each_kind_of_excessive_wait() {
 /// imports, deletion of free leases, disasters (R11) and `[auto]`.
 fn assert_features_covered(counts: &Counts) {
     let counters = [
+        ("format upgrades", counts.format_upgrades),
         ("registrations made", counts.registrations_made),
         ("registrations refreshed", counts.registrations_refreshed),
         ("registrations ended", counts.registrations_ended),
