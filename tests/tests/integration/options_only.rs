@@ -2,7 +2,8 @@
 
 use std::net::SocketAddrV6;
 
-use leasehold_tests::cluster::{LINK_ADDRESS, lay_out, servers};
+use leasehold_load::local::LocalCluster;
+use leasehold_tests::cluster::{LINK_ADDRESS, TIMEOUT, lay_out, servers};
 use leasehold_tests::dhcp::{Level, Message, Relay, code, kind};
 
 use crate::doctor::{doctor, expect_healthy};
@@ -31,6 +32,16 @@ fn site_without_pools_serves_options_and_is_healthy() {
     let metrics = add_metrics(&cluster, "fe-a");
     cluster.start_all().unwrap();
     cluster.leader().unwrap();
+
+    // If only one had connected, the other's name would be reported as a possible misspelling.
+    let have_connected = |cluster: &mut LocalCluster| {
+        let sessions = cluster.frontends().map_err(|error| error.to_string())?;
+        Ok((sessions.len() == 2).then_some(()))
+    };
+    cluster
+        .wait_until("both frontends", TIMEOUT, have_connected)
+        .unwrap();
+
     let file = dir.path().join("network.toml");
     let apply = |cluster: &_, link: &str, servers: &str| {
         let options = "options.vendor_options.9 = { 1 = 'image', 3 = 'unwanted' }";
