@@ -94,7 +94,7 @@ backup() {
     start_frontend
     echo "restored, until the frontend serves: $(seconds await status '.incarnation == 2 and .relationships[0].primary_live') s"
     load --link-address 2001:db8:1::1 --seed 1 --clients 10000 --ia both | jq -r '"\(.clients_bound) of 10000 known clients are served"'
-    status .leases.ACTIVE
+    status '.leases[] | select(.state == "active").count'
 }
 
 case $2 in

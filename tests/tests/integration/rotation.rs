@@ -104,7 +104,7 @@ fn rotating_a_running_cluster_locks_no_node_out() {
     let query_as = |dir: &str, name: &str| {
         let own = format!("--cert {dir}/viewer-{name}.pem --key {dir}/viewer-{name}.key");
         leasehold(&format!(
-            "admin --store {store} --ca old-and-new.pem {own} --stale status"
+            "--store {store} --ca old-and-new.pem {own} --stale status"
         ))
     };
     let permissions = change_ownership(certs.join("store-store-1.key"));
