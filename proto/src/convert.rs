@@ -2,6 +2,7 @@
 //! returns. Larger types implement `From` and `TryFrom` in their own modules. All data from the network or disk is
 //! converted, and so validated, before use.
 
+use crate::process::PREVIOUS_RELEASE;
 use crate::types::{
     BindingKey, Duid, DuidError, IaKind, Iaid, InvalidName, LinkId, PoolId, Prefix, PrefixError,
     RangeId,
@@ -34,7 +35,7 @@ pub enum ConvertError {
     #[error(transparent)]
     Name(#[from] InvalidName),
     #[error(
-        "the store runs a release before 0.5.0: upgrade all store nodes; see \"Upgrade an older release\" in \
+        "the store runs a release before {PREVIOUS_RELEASE}: upgrade all store nodes; see \"Upgrade an older release\" in \
          docs/guides/maintenance.md"
     )]
     OldStore,

@@ -3,6 +3,9 @@
 use crate::histogram::BUCKETS_US;
 use crate::v1::{FrontendActivity, ProcessInfo, Warning};
 
+/// The oldest release whose processes work with those of this one.
+pub const PREVIOUS_RELEASE: &str = "0.5.0";
+
 pub const VERSION: &str = env!("CARGO_PKG_VERSION");
 
 /// Size limits for status received from another process.

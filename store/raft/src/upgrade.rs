@@ -5,6 +5,7 @@
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
+use leasehold_proto::process::PREVIOUS_RELEASE;
 use tonic::Status;
 
 /// Whether the replica's format is old, readable without the replica's lock.
@@ -40,7 +41,7 @@ impl Upgrade {
     pub(crate) fn check_peer(&self, name: &str, release: &str) -> Result<(), Status> {
         if release.is_empty() && self.is_pending.load(Ordering::Relaxed) {
             return Err(Status::failed_precondition(format!(
-                "`{name}` is not upgraded, and a cluster of a release before 0.5.0 cannot be upgraded while it runs: \
+                "`{name}` is not upgraded, and a cluster of a release before {PREVIOUS_RELEASE} cannot be upgraded while it runs: \
                  stop all frontends and store nodes, then upgrade and start them; see \"Upgrade an older release\" in \
                  docs/guides/maintenance.md"
             )));

@@ -12,6 +12,7 @@ use futures::{Stream, StreamExt};
 use leasehold_model::session::{
     FRONTEND_LEVEL, FromStore, Hello, PROTOCOL_VERSION, RefusalReason, Refused, ToStore,
 };
+use leasehold_proto::process::PREVIOUS_RELEASE;
 use leasehold_proto::types::FrontendId;
 use leasehold_proto::v1;
 use leasehold_proto::v1::frontend_message::Body;
@@ -294,7 +295,7 @@ async fn read_hello(
         FrontendId::new(&hello.frontend).map_err(|error| protocol(&error.to_string()))?;
     if hello.level < FRONTEND_LEVEL {
         let detail = format!(
-            "frontend `{frontend}` runs a release before 0.5.0, which this store does not serve: upgrade the \
+            "frontend `{frontend}` runs a release before {PREVIOUS_RELEASE}, which this store does not serve: upgrade the \
              frontend; see \"Upgrade an older release\" in docs/guides/maintenance.md"
         );
         replica.lock().outdated_frontends.insert(frontend);

@@ -86,7 +86,7 @@ codes! {
 
     DataLoss("data_loss", Action, Frontends, "reports of data loss"):
         "run `leasehold recover`, with your latest backup if you have one";
-    ReleaseUnsupported("release_unsupported", Action, Versions, "processes run a release before 0.5.0"):
+    ReleaseUnsupported("release_unsupported", Action, Versions, "processes run a release that is too old"):
         "upgrade and restart a frontend that is named. If a store node is named, stop the cluster to upgrade it; \
          see docs/guides/maintenance.md#upgrade-an-older-release";
     NoLeader("no_leader", Action, Quorum, "store nodes have no leader"):
@@ -212,6 +212,7 @@ impl From<WarningCode> for Code {
             WarningCode::RelaysUnrestricted => Self::RelaysUnrestricted,
             WarningCode::UnknownLink => Self::UnknownLink,
             WarningCode::UpgradeIncomplete => Self::UpgradeIncomplete,
+            WarningCode::ReleaseUnsupported => Self::ReleaseUnsupported,
             WarningCode::CertificateExpiring => Self::CertificateExpiring,
             WarningCode::DiskFull => Self::DiskFull,
             WarningCode::DiskSlow => Self::DiskSlow,

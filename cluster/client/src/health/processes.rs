@@ -1,6 +1,6 @@
 //! Rules for the cluster's processes: releases, quorum, clocks and trust.
 
-use leasehold_proto::process::release_order;
+use leasehold_proto::process::{PREVIOUS_RELEASE, release_order};
 use leasehold_proto::time::format_millis;
 use leasehold_proto::v1;
 use leasehold_proto_grpc::identity::Role;
@@ -12,9 +12,6 @@ use super::snapshot::Snapshot;
 /// Matches the alert `LeaseholdClockWrong`. A process's report may be a few seconds old.
 pub const CLOCK_SKEW_MAX_MS: u64 = 10_000;
 
-/// The oldest release whose processes work with those of this one.
-const PREVIOUS_RELEASE: &str = "0.5.0";
-
 /// Whether a process is too old to work with those of this release.
 pub fn is_unsupported(process: &v1::ProcessInfo) -> bool {
     !process.version.is_empty() && release_order(&process.version) < release_order(PREVIOUS_RELEASE)
@@ -22,7 +19,7 @@ pub fn is_unsupported(process: &v1::ProcessInfo) -> bool {
 
 /// Whether the store reports a frontend that it refuses for its release.
 pub(super) fn is_refusal(warning: &v1::Warning) -> bool {
-    warning.code() == v1::WarningCode::UpgradeIncomplete && !warning.subject.is_empty()
+    warning.code() == v1::WarningCode::ReleaseUnsupported
 }
 
 /// Reports the processes whose release is too old. Returns whether there are any.

@@ -233,7 +233,7 @@ fn a_release_that_is_too_old_replaces_the_advice_for_a_missing_frontend() {
     cluster.frontends[0].heard = Some(false);
     cluster.status.coded_warnings = vec![Warning {
         subject: "fe".into(),
-        ..Warning::new(WarningCode::UpgradeIncomplete, "fe is refused".into())
+        ..Warning::new(WarningCode::ReleaseUnsupported, "fe is refused".into())
     }];
     expect(&cluster, &[Code::ReleaseUnsupported], "fe is refused");
 

@@ -1,5 +1,6 @@
 //! Self-reported process information, and warnings about reported problems and mixed releases.
 
+use leasehold_proto::process::PREVIOUS_RELEASE;
 use leasehold_proto::process::release_order;
 use leasehold_proto::types::FrontendId;
 use leasehold_proto::v1::{HeardProcess, Warning, WarningCode};
@@ -59,7 +60,7 @@ pub(super) fn warnings(replica: &Replica, nodes: &Processes) -> Vec<Warning> {
         .collect()
 }
 
-/// One warning for each frontend that is refused for its release. The subject distinguishes it from a rolling upgrade.
+/// One warning for each frontend that is refused for its release.
 fn outdated_frontends(replica: &Replica) -> impl Iterator<Item = Warning> {
     let is_missing = |name: &&FrontendId| {
         replica.machine.is_configured(name) && !replica.manager.is_connected(name)
@@ -69,9 +70,9 @@ fn outdated_frontends(replica: &Replica) -> impl Iterator<Item = Warning> {
         .iter()
         .filter(is_missing)
         .map(|name| Warning {
-            code: WarningCode::UpgradeIncomplete.into(),
+            code: WarningCode::ReleaseUnsupported.into(),
             subject: name.to_string(),
-            text: format!("{name} is refused because it runs a release before 0.5.0"),
+            text: format!("{name} is refused because it runs a release before {PREVIOUS_RELEASE}"),
         })
 }
 
