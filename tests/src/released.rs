@@ -86,7 +86,7 @@ pub fn expect_fields(what: &str, old: &Value, new: &Value) {
 }
 
 /// Fields whose values depend on the time of the query.
-const VOLATILE_FIELDS: [&str; 12] = [
+const VOLATILE_FIELDS: [&str; 13] = [
     "valid_until",
     "state_since",
     "client_last_contact",
@@ -99,6 +99,8 @@ const VOLATILE_FIELDS: [&str; 12] = [
     "acked_for_ms",
     "closed_for_ms",
     "ago_ms",
+    // Empty until the leader has missed the frontends' heartbeats.
+    "withheld",
 ];
 
 /// Recursively removes the [`VOLATILE_FIELDS`].

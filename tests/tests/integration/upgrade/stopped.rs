@@ -1,6 +1,7 @@
 //! Upgrades from the releases before the latest, whose clusters must be stopped.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
+use std::fmt::Debug;
 
 use leasehold_load::Outcome;
 use leasehold_load::local::LocalCluster;
@@ -54,20 +55,35 @@ fn wait_for_log(cluster: &mut LocalCluster, name: &str, text: &str) {
     );
 }
 
-/// The prefixes of all leases, from the one listing that every release has.
-fn listed_leases(cluster: &mut LocalCluster) -> BTreeSet<Prefix> {
+/// All leases, from the one listing that every release has.
+fn listed_leases(cluster: &mut LocalCluster) -> BTreeMap<Prefix, Lease> {
     let listed = cluster.query("the leases", async |access| {
         let listing = access.call(async |mut store| {
             let mut response = store.list_leases(v1::ListLeasesRequest::default()).await?;
-            let mut prefixes = BTreeSet::new();
+            let mut leases = BTreeMap::new();
             while let Some(info) = response.get_mut().message().await? {
-                prefixes.insert(Lease::try_from(&info.lease.unwrap()).unwrap().prefix);
+                let lease = Lease::try_from(&info.lease.unwrap()).unwrap();
+                leases.insert(lease.prefix, lease);
             }
-            Ok(response.map(|_| prefixes))
+            Ok(response.map(|_| leases))
         });
         listing.await
     });
     listed.unwrap()
+}
+
+/// What each lease says about its client. The rest also changes when a session ends.
+fn lease_terms(cluster: &mut LocalCluster) -> Vec<impl Debug + PartialEq + use<>> {
+    let terms = |lease: Lease| {
+        (
+            lease.prefix,
+            lease.binding,
+            lease.state,
+            lease.valid_until,
+            lease.client_last_contact,
+        )
+    };
+    listed_leases(cluster).into_values().map(terms).collect()
 }
 
 fn wait_for_commit(cluster: &mut LocalCluster, clients: &Outcome) {
@@ -76,7 +92,7 @@ fn wait_for_commit(cluster: &mut LocalCluster, clients: &Outcome) {
         let has_all = clients
             .held
             .iter()
-            .all(|held| listed.contains(&held.prefix));
+            .all(|held| listed.contains_key(&held.prefix));
         Ok(has_all.then_some(()))
     };
     cluster
@@ -106,6 +122,7 @@ fn stopped_upgrade(release: &str) {
     let late = serve_clients(&mut cluster, 100, 2);
     wait_for_commit(&mut cluster, &late);
     stop(&mut cluster, "fe-a");
+    let before = lease_terms(&mut cluster);
 
     // Without a quorum, the last batch of fe-b stays uncommitted in the leader's log.
     cluster.kill(behind).unwrap();
@@ -119,6 +136,7 @@ fn stopped_upgrade(release: &str) {
         wait_for_store(&mut cluster, name);
     }
     expect_all_committed(&mut cluster, &[&early, &late]);
+    assert_eq!(lease_terms(&mut cluster), before);
 
     for name in FRONTENDS {
         start(&mut cluster, name, &binary());
