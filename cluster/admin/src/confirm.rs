@@ -11,20 +11,14 @@ use crate::connection::StoreArguments;
 /// Whether a change may take leases from clients.
 #[derive(Args, Debug)]
 pub(crate) struct LeaseLoss {
-    /// Refuse a change that would take leases from clients [default: the profile's `refuse_lease_loss`].
+    /// Allow clients to lose their leases. Otherwise, such a change is refused.
     #[arg(long)]
-    pub(crate) refuse_lease_loss: bool,
-    /// Allow clients to lose their leases, even if the profile sets `refuse_lease_loss`.
-    #[arg(long, conflicts_with = "refuse_lease_loss")]
     allow_lease_loss: bool,
 }
 
 impl LeaseLoss {
-    pub(crate) fn is_refused(&self, store: &StoreArguments) -> Result<bool, Failure> {
-        Ok(
-            self.refuse_lease_loss
-                || (!self.allow_lease_loss && store.profile()?.refuse_lease_loss),
-        )
+    pub(crate) fn is_refused(&self) -> bool {
+        !self.allow_lease_loss
     }
 }
 

@@ -165,7 +165,6 @@ impl StoreArguments {
             )),
             None => Ok(AdminProfile {
                 store: self.store.clone(),
-                refuse_lease_loss: false,
                 security: self.security().map_err(Failure::usage)?,
             }),
         }

@@ -332,6 +332,7 @@ async fn apply(
         network: Some(network),
         expected_version: version,
         note,
+        origin: v1::VersionOrigin::Edit.into(),
         ..Default::default()
     };
     let apply = async || {
@@ -345,8 +346,8 @@ async fn apply(
         warn(warning);
     }
     warn(format!(
-        "Network version {} is active. Update your network file to match, or the next `apply` will undo \
-         this change; `leasehold network diff FILE` shows the differences.",
+        "Network version {} is active. Update your network file to match before you apply it again; \
+         `leasehold network diff FILE` shows the differences.",
         response.version
     ));
     Ok(())

@@ -15,8 +15,6 @@ use crate::security::{read_security, security_text};
 pub struct AdminProfile {
     /// Addresses of store nodes, at least one.
     pub store: Vec<String>,
-    /// Whether changes that take leases from clients need `--allow-lease-loss`.
-    pub refuse_lease_loss: bool,
     #[serde(skip)]
     pub security: SecurityConfig,
 }
@@ -72,9 +70,8 @@ fn read<'d>(mut root: Table<'d>, problems: &'d Problems<'d>) -> Option<AdminProf
         );
     }
 
-    let refuse_lease_loss = admin
-        .bool("refuse_lease_loss")
-        .is_some_and(|flag| flag.value);
+    // `init` and `join` wrote this key until it became the only behaviour.
+    admin.discard("refuse_lease_loss");
     admin.finish();
 
     let addresses: Vec<(String, Located<String>)> = store
@@ -93,7 +90,6 @@ fn read<'d>(mut root: Table<'d>, problems: &'d Problems<'d>) -> Option<AdminProf
 
     Some(AdminProfile {
         store: store.into_iter().map(|address| address.value).collect(),
-        refuse_lease_loss,
         security: security?,
     })
 }

@@ -114,17 +114,7 @@ impl NodeFiles<'_> {
     }
 
     pub(crate) fn profile(&self, role: Role) -> String {
-        let guard = match role {
-            Role::Viewer => "",
-            _ => {
-                "# Changes that take leases from clients need --allow-lease-loss.\nrefuse_lease_loss = true\n"
-            }
-        };
-        format!(
-            "[admin]\nstore = {}\n{guard}{}",
-            self.store_list(),
-            self.tls(role)
-        )
+        format!("[admin]\nstore = {}\n{}", self.store_list(), self.tls(role))
     }
 
     fn tls(&self, role: Role) -> String {

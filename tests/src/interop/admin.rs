@@ -176,9 +176,22 @@ impl Deployment<'_> {
     /// # Errors
     /// As [`Deployment::admin`].
     pub fn apply(&self, network: &str) -> Result<()> {
+        self.apply_with(network, &[])
+    }
+
+    /// Like [`Deployment::apply`], with more arguments.
+    ///
+    /// # Errors
+    /// As [`Deployment::admin`].
+    pub fn apply_with(&self, network: &str, arguments: &[&str]) -> Result<()> {
         let file = self.dir.join("network.toml");
         fs::write(&file, network).context("cannot write the network file")?;
-        self.admin(&["network", "apply", &file.display().to_string()])
+        let file = file.display().to_string();
+
+        // Tests take leases and undo rollbacks on purpose.
+        let version = self.admin(&["network", "show"])?["version"].to_string();
+        let apply = ["network", "apply", &file, "--allow-lease-loss"];
+        self.admin(&[&apply[..], &["--expected-version", &version], arguments].concat())
             .map(drop)
     }
 

@@ -112,17 +112,14 @@ fn taking_leases_is_refused_until_it_is_allowed() {
     }
     cluster.wait_serving(&["fe-a", "fe-b"]).unwrap();
     obtain_leases(&mut cluster, 1, 1);
-    run(
-        &cluster,
-        5,
-        "network apply - --refuse-lease-loss --dry-run",
-        &cut,
-    );
+    run(&cluster, 5, "network apply -", &cut);
+
+    // A profile that an earlier release wrote still loads, and cannot turn the check off.
     let profile = cluster.layout().profile_file();
     let text = std::fs::read_to_string(&profile).unwrap();
     std::fs::write(
         profile,
-        text.replace("[admin]", "[admin]\nrefuse_lease_loss = true"),
+        text.replace("[admin]", "[admin]\nrefuse_lease_loss = false"),
     )
     .unwrap();
     run(&cluster, 0, "network apply - --dry-run", &cut);

@@ -10,7 +10,7 @@ use crate::http::site::Site;
 use crate::site::{check_contains, obtain_leases, until};
 
 /// Returns the exit code and all output. Paths are relative to the cluster's directory.
-fn run(cluster: &LocalCluster, line: &str) -> (i32, String) {
+pub(crate) fn run(cluster: &LocalCluster, line: &str) -> (i32, String) {
     let output = Command::new(binary())
         .current_dir(cluster.layout().dir())
         .args(line.split(' '))
@@ -165,7 +165,9 @@ fn a_saved_source_with_includes_can_be_applied() {
     std::fs::write(dir.join("links/lan.toml"), NETWORK).unwrap();
     apply(cluster, "# Ours\ninclude = ['links/*.toml']\n");
 
-    check_contains(ok(cluster, "network show --source"), "--dir DIR").unwrap();
+    let (code, text) = run(cluster, "network show --source");
+    assert!(code == 2 && !text.contains("# Ours"), "{text}");
+    check_contains(text, "--dir DIR").unwrap();
     assert_eq!(
         ok(cluster, "network show --source --dir copy"),
         "copy/network.toml\ncopy/links/lan.toml\n"

@@ -189,6 +189,7 @@ impl Admin for Node {
                 at_unix_ms: 1_790_000_000_999,
                 by: "alice".into(),
                 note: request.note,
+                ..v1::VersionNote::default()
             }),
         };
         let versions = self.versions().into_iter().zip(1..).map(info).collect();

@@ -4,6 +4,9 @@ use leasehold_config::{NetworkConfig, network_toml};
 
 use super::*;
 
+/// The fake store lists no frontends, so a loss of leases cannot be ruled out.
+const ALLOW: &str = "--allow-lease-loss";
+
 const NETWORK: &str = r#"
 [[link]]
 name = "lan"
@@ -136,7 +139,7 @@ async fn versions_are_listed_compared_and_rolled_back() {
             "pool lan-na: valid lifetime 2d → 1d",
         ]
     );
-    run(&["apply", &new, "--note", "shorter \u{1b}[2J"]).await;
+    run(&["apply", &new, ALLOW, "--note", "shorter \u{1b}[2J"]).await;
     for (from, to) in [
         ("1", "2"),
         ("1", "current"),
@@ -152,7 +155,7 @@ async fn versions_are_listed_compared_and_rolled_back() {
     }
     assert_eq!(run(&["diff", "2"]).await, "no difference");
     assert_eq!(
-        run(&["rollback", "1"]).await,
+        run(&["rollback", "1", ALLOW]).await,
         "Network version 3 is active."
     );
     assert_eq!(run(&["diff", "1", "3"]).await, "no difference");
@@ -230,11 +233,13 @@ async fn a_file_is_applied_to_one_relationship_and_then_to_all() {
                 .contains(why)
         );
     }
-    run(&["apply", &new, "--only", "main"]).await.unwrap();
+    run(&["apply", &new, ALLOW, "--only", "main"])
+        .await
+        .unwrap();
     assert_eq!(
         run(&["diff", "1"]).await.unwrap(),
         "link lan: option sol_max_rt none → 3600\npool lan-na: t1 0.5 → 0.4"
     );
-    run(&["apply", &new]).await.unwrap();
+    run(&["apply", &new, ALLOW]).await.unwrap();
     assert_eq!(run(&["diff", &new]).await.unwrap(), "no difference");
 }

@@ -118,6 +118,7 @@ pub(super) const HIDDEN: &[&str] = &[
     "PreviousSession.cluster_time_ms",
     "Registration.link",
     "StatusAnswer.cluster_time_ms",
+    "VersionNote.origin",
 ];
 
 pub(super) const MAC: &[&str] = &[

@@ -21,6 +21,8 @@ pub struct NetworkChange {
     pub warnings: Vec<String>,
     /// Whether clients would lose their leases or their server. The HTTP API then requires `allow_lease_loss`.
     pub disruptive: bool,
+    /// The edits from the console or the API that this file would undo. It is refused if there are any.
+    pub undone: Vec<String>,
     /// The differences that `only` leaves out.
     pub left_out: Vec<String>,
     /// The edited source, in a dry run for a link or for options.

@@ -1,6 +1,7 @@
 //! Reads versions of the network configuration, and changes it through a [`Plan`].
 
 mod change;
+mod edits;
 mod joined;
 mod only;
 mod plan;
@@ -9,7 +10,8 @@ mod unserved;
 mod versions;
 
 pub use change::{NetworkChange, NetworkFile};
+pub use edits::Edits;
 pub use joined::keep as keep_joined;
-pub use plan::{Applied, Plan, active_network};
+pub use plan::{Applied, Plan, Proposal, active_network, unless_outdated};
 pub use source::{fetch as fetch_source, source_files, stored as stored_source};
 pub use versions::{as_file, as_text, config_error, fetch_version, require_valid};

@@ -4,14 +4,15 @@ use std::collections::BTreeMap;
 
 use leasehold_common::exit::{ExitKind, Failure};
 use leasehold_config::parser::Checked;
-use leasehold_config::{ConfigError, NetworkConfig, differences, resolve_against};
+use leasehold_config::{ConfigError, NetworkConfig, compare, differences, resolve_against};
 use leasehold_model::network::Network;
 use leasehold_model::network::resolved_hosts;
-use leasehold_proto::v1;
+use leasehold_proto::v1::{self, VersionOrigin};
 use leasehold_store_core::machine::SOURCE_BYTES_MAX;
 use prost::Message;
 
 use super::change::{NetworkChange, effects};
+use super::edits::Edits;
 use super::versions::{as_file, fetch_version, require_valid};
 use super::{joined, only, unserved};
 use crate::hosts::waits;
@@ -24,6 +25,28 @@ pub async fn active_network(access: &StoreAccess) -> Result<Option<v1::Network>,
         Err(AdminError::NotFound { .. }) => Ok(None),
         result => result.map(Some),
     }
+}
+
+/// Returns `None` if a change was aborted because the network is no longer the expected one.
+pub fn unless_outdated<T>(result: Result<T, Failure>) -> Result<Option<T>, Failure> {
+    match result {
+        Err(failure) if failure.code == Some(tonic::Code::Aborted.into()) => Ok(None),
+        result => result.map(Some),
+    }
+}
+
+/// A network that an operator wants to apply.
+#[derive(Clone)]
+pub struct Proposal<'a> {
+    pub file: &'a Checked<NetworkConfig>,
+    /// The text to store with the version.
+    pub source: Vec<v1::SourceFile>,
+    pub origin: VersionOrigin,
+    /// The version that the author has seen and that must be active, or 0.
+    pub expected_version: u64,
+    /// Restricts the change to one relationship.
+    pub only: Option<&'a str>,
+    pub note: String,
 }
 
 /// A change that has been applied.
@@ -43,22 +66,24 @@ pub struct Plan {
     request: v1::ApplyNetworkRequest,
     /// The addresses and prefixes of added, removed or changed hosts.
     reserved: Vec<v1::Prefix>,
+    /// Whether the store must learn that this file has taken over the edits, even if nothing changes.
+    adopts_edits: bool,
 }
 
 impl Plan {
-    /// Builds the plan without changing anything. `only` restricts it to one relationship.
-    pub async fn new(
-        access: &StoreAccess,
-        file: &Checked<NetworkConfig>,
-        source: Vec<v1::SourceFile>,
-        expected_version: u64,
-        only: Option<&str>,
-        note: String,
-    ) -> Result<Self, Failure> {
+    /// Builds the plan without changing anything.
+    pub async fn new(access: &StoreAccess, proposal: Proposal<'_>) -> Result<Self, Failure> {
+        let Proposal {
+            file,
+            source,
+            expected_version,
+            only,
+            ..
+        } = &proposal;
         let mut warnings = Vec::new();
         let mut source = v1::NetworkSource {
             version: 0,
-            files: source,
+            files: source.clone(),
         };
         if source.encoded_len() > SOURCE_BYTES_MAX {
             source.files.clear();
@@ -69,15 +94,17 @@ impl Plan {
         }
 
         let active = active_network(access).await?;
+        let (unseen_edits, origin, adopts_edits) = compare_with_edits(access, &proposal).await?;
         let mut whole = file.config.to_wire_after(active.as_ref());
         warnings.extend(joined::keep(access, &mut whole, active.as_ref(), false).await?);
         let mut request = v1::ApplyNetworkRequest {
             network: Some(whole.clone()),
-            expected_version,
+            expected_version: *expected_version,
             dry_run: true,
-            note,
+            note: proposal.note.clone(),
             source: source.files,
             refuse_lease_loss: false,
+            origin: origin.into(),
         };
 
         let left_out = match only {
@@ -103,22 +130,20 @@ impl Plan {
                 effects: effects(&planned),
                 warnings,
                 disruptive: !planned.changes.is_empty() || !planned.renumbered.is_empty(),
+                undone: Vec::new(),
                 left_out,
                 files: None,
             },
             takes_leases: planned.takes_leases(),
             request,
             reserved,
+            adopts_edits,
         };
 
         if planned.unchanged {
             plan.change.differences = Some(Vec::new());
-        } else if let Some(old) = &active
-            && let Err(warning) = plan.compare(access, old, wanted).await
-        {
-            // Only a warning: the store has accepted the file, and its validation is authoritative.
-            plan.change.warnings.push(warning);
-            plan.takes_leases = true;
+        } else if let Some(old) = &active {
+            plan.compare(access, old, wanted, &unseen_edits).await?;
         }
         plan.change.disruptive |= plan.takes_leases;
 
@@ -129,39 +154,58 @@ impl Plan {
         Ok(plan)
     }
 
-    /// Adds the differences, and the effects that the store does not report. Fails with the text of a warning.
+    /// Adds the differences, and the effects that the store does not report.
     async fn compare(
         &mut self,
         access: &StoreAccess,
         active: &v1::Network,
         wanted: v1::Network,
-    ) -> Result<(), String> {
-        let unknown = |error| format!("cannot determine what will change: {error}");
-        let old = require_valid(Network::from_wire(active)).map_err(unknown)?;
-        let new = require_valid(resolve_against(active, wanted)).map_err(unknown)?;
-        self.change.differences = Some(differences(&old, &new));
+        unseen_edits: &Edits,
+    ) -> Result<(), Failure> {
+        let parsed = require_valid(Network::from_wire(active))
+            .and_then(|old| Ok((old, require_valid(resolve_against(active, wanted))?)));
+        let (old, new) = match parsed {
+            Ok(both) => both,
+            // The store has accepted the file, and its validation is authoritative.
+            Err(error) => {
+                self.assume_lease_loss(format!("cannot determine what will change: {error}"));
+                return Ok(());
+            }
+        };
+
+        let changes = compare(&old, &new);
+        self.change.undone = unseen_edits.undone_by(access, &old, &changes).await?;
+        self.change.differences = Some(changes.into_iter().map(|change| change.text).collect());
         self.change.disruptive |= changes_server(&old, &new);
 
-        let unserved = unserved::check(access, &old, &new).await.map_err(|error| {
-            format!("cannot check whether all clients will have a running frontend: {error}")
-        })?;
-        self.takes_leases |= !unserved.is_empty();
-        self.change.effects.extend(unserved);
+        match unserved::check(access, &old, &new).await {
+            Ok(unserved) => {
+                self.takes_leases |= !unserved.is_empty();
+                self.change.effects.extend(unserved);
+            }
+            Err(error) => self.assume_lease_loss(format!(
+                "cannot check whether all clients will have a running frontend: {error}"
+            )),
+        }
         Ok(())
     }
 
-    /// Applies the plan. If `confirmed_version` is set, fails unless that version is still active.
+    fn assume_lease_loss(&mut self, warning: String) {
+        self.change.warnings.push(warning);
+        self.takes_leases = true;
+    }
+
+    /// Applies the plan. Fails unless the version that it is based on is still active.
     pub async fn apply(
         self,
         access: &StoreAccess,
-        confirmed_version: Option<u64>,
         refuse_lease_loss: bool,
     ) -> Result<Applied, Failure> {
         let mut change = self.change;
         change.dry_run = false;
 
         // A second request would only add a record to the audit log.
-        if !change.changed {
+        if !change.changed && !self.adopts_edits {
             return Ok(Applied {
                 change,
                 late_warnings: Vec::new(),
@@ -169,10 +213,9 @@ impl Plan {
             });
         }
 
-        let expected_version = confirmed_version.unwrap_or(self.request.expected_version);
         let request = v1::ApplyNetworkRequest {
             dry_run: false,
-            expected_version,
+            expected_version: change.based_on.max(self.request.expected_version),
             refuse_lease_loss,
             ..self.request
         };
@@ -200,6 +243,33 @@ impl Plan {
             waits,
         })
     }
+}
+
+/// Returns the edits that the author has not seen, the origin to record, and whether that ends the protection of any
+/// edit.
+async fn compare_with_edits(
+    access: &StoreAccess,
+    proposal: &Proposal<'_>,
+) -> Result<(Edits, VersionOrigin, bool), AdminError> {
+    if proposal.origin == VersionOrigin::Edit {
+        return Ok((Edits::default(), proposal.origin, false));
+    }
+
+    let mut edits = Edits::fetch(access, proposal.origin, false).await?;
+    let files = proposal.file.source.files();
+    let marked = files.first().and_then(|(_, text)| edits.marked_in(text));
+
+    // After a fetched file, or a part of one, the operator's own file may still lack the edits.
+    let is_fetched = marked.is_some() && marked == edits.last_version();
+    let origin = if is_fetched || proposal.only.is_some() {
+        VersionOrigin::Unspecified
+    } else {
+        proposal.origin
+    };
+    let adopts_edits = origin == VersionOrigin::File && edits.last_version().is_some();
+
+    edits.forget_until(proposal.expected_version.max(marked.unwrap_or(0)));
+    Ok((edits, origin, adopts_edits))
 }
 
 /// Restricts `request` to one relationship's part of `whole`. Returns the changes that are left out.
@@ -231,11 +301,6 @@ fn restrict(
     request.note = format!("{} (only {name})", request.note)
         .trim_start()
         .to_owned();
-
-    // The rest of the configuration was copied from this version, so it must still be active.
-    if request.expected_version == 0 {
-        request.expected_version = old.version;
-    }
     Ok(left_out)
 }
 

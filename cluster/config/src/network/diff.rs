@@ -79,6 +79,22 @@ pub struct Difference {
     pub text: String,
 }
 
+impl Difference {
+    /// Whether both concern the same value, or one concerns the item or table that holds the other.
+    #[must_use]
+    pub fn overlaps(&self, other: &Self) -> bool {
+        let [own_key, other_key] =
+            [self, other].map(|one| one.key.iter().flat_map(|key| key.split('.')));
+        self.item() == other.item() && own_key.zip(other_key).all(|(own, other)| own == other)
+    }
+
+    /// The kind and the name of the item.
+    #[must_use]
+    pub fn item(&self) -> (&'static str, Option<&str>) {
+        (self.kind, self.name.as_deref())
+    }
+}
+
 /// A position in the configuration.
 struct Place<'a> {
     kind: &'static str,

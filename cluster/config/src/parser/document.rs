@@ -498,6 +498,11 @@ impl<'d> Table<'d> {
         out
     }
 
+    /// Accepts a key that has no meaning, without suggesting it to users.
+    pub fn discard(&mut self, key: &str) {
+        self.entries.remove(key);
+    }
+
     /// Reports all unread keys as unknown.
     pub fn finish(self) {
         self.problems.outline(&self.path, &self.known, false);

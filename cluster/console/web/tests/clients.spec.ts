@@ -152,7 +152,7 @@ test("text from clients and operators is escaped", async ({ page, site }) => {
   await expect(page.getByRole("cell", { name: markup })).toHaveCount(2);
   await expect(page.locator("main img, main script, main b")).toHaveCount(0);
   const edited = site.write("edited.toml", NETWORK.replace("::53", "::57"));
-  await site.admin("network", "apply", edited, "--note", `${markup}\u202e`);
+  await site.apply(edited, "--note", `${markup}\u202e`);
   await page.getByRole("link", { name: "Network" }).click();
   await expect(page.getByRole("region", { name: "Table of versions" })).toContainText(`${markup}\\u202e`);
   await expect(page).toHaveTitle("Network · site-a · Leasehold");

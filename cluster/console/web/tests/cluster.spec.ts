@@ -61,7 +61,7 @@ test("the overview shows hook lag and failed DNS updates", async ({ page, site }
 
 test("a lookup shows in the overview, and its answers can be refreshed", async ({ page, site }) => {
   const network = `${NETWORK}[[link]]\nname = "office"\nprefixes = ["2001:db8:3::/64"]\nlookup = "crm"`;
-  await site.admin("network", "apply", site.write("lookup.toml", network));
+  await site.apply(site.write("lookup.toml", network));
   site.answer = { description: "order 7" };
   const answers = async () => (await site.admin("hosts", "--filter", "source=lookup")).hosts;
   await expect(async () => {

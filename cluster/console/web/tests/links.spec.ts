@@ -29,7 +29,7 @@ function leaseFile(): string {
 }
 
 const apply = (site: Site, text: string) =>
-  site.admin("network", "apply", "--allow-lease-loss", site.write("network.toml", text));
+  site.apply(site.write("network.toml", text));
 
 // Not shared, because the pools outlive their links while they have leases.
 test.use({ cluster: "large" });

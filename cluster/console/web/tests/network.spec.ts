@@ -62,7 +62,7 @@ test("an edit that affects clients requires confirmation", async ({ page, site }
 test("an edit that starts to affect clients after its review must be reviewed again", async ({ page, site }) => {
   const lab = `[[link]]\nname = "lab"\nprefixes = ["2001:db8:3::/64"]\n[[pool]]\nname = "lab"\nlink = "lab"\naddresses = "2001:db8:3::/64"`;
   const withLab = `${NETWORK.replace(`["guest-addresses"`, `["lab", "guest-addresses"`)}${lab}`;
-  const { version } = await site.admin("network", "apply", site.write("lab.toml", withLab));
+  const { version } = await site.apply(site.write("lab.toml", withLab));
   await expect(page.getByText(`Version ${version}.`)).toBeVisible();
   await type(page, NETWORK);
   await press(page, "Review");
@@ -81,7 +81,7 @@ test("an edit does not overwrite a concurrent change", async ({ page, site }) =>
   await type(page, NETWORK.replace("::53", "::55"));
   await press(page, "Review");
   await expect(page.getByLabel("Change note")).toBeVisible();
-  const { version } = await site.admin("network", "apply", site.write("other.toml", NETWORK.replace("::53", "::56")));
+  const { version } = await site.apply(site.write("other.toml", NETWORK.replace("::53", "::56")));
   await press(page, "Apply to site-a");
   await expect(page.getByRole("region", { name: "Changes" }).getByRole("alert")).toContainText("has changed");
   await expect(page.getByText(`admin applied version ${version} while you were editing`)).toBeVisible();
@@ -107,7 +107,7 @@ test("a UTF-16 file with CRLF can be opened, and is saved with its comments", as
 test("the link form produces a reviewed change that keeps comments and included files", async ({ page, site }) => {
   site.write("annex.toml", '# Leased until June\r\n[[link]]\r\nname = "annex"\r\nprefixes = ["2001:db8:5::/64"]\r\n');
   const file = site.write("main.toml", `# Site A\ninclude = ["annex.toml"]\n\n${NETWORK}`);
-  const { version } = await site.admin("network", "apply", file);
+  const { version } = await site.apply(file);
   await expect(editor(page)).toContainText("# Site A");
   await press(page, "Add link");
   await fill(page, {

@@ -174,6 +174,12 @@ export class Site {
     }
   }
 
+  /** Applies a network file, whatever earlier tests have edited or leased. */
+  async apply(file: string, ...more: string[]) {
+    const version = `${(await this.admin("status")).network_version}`;
+    return this.admin("network", "apply", file, "--expected-version", version, "--allow-lease-loss", ...more);
+  }
+
   /** Starts any stopped nodes, applies NETWORK and waits until the cluster is healthy. */
   async ensureHealthy() {
     this.startNodes();
@@ -184,7 +190,7 @@ export class Site {
       ).listen(HOOK_PORT, "::1"),
     ];
     const file = this.write("network.toml", NETWORK);
-    await expect(() => this.admin("network", "apply", file)).toPass({ timeout: 60_000 });
+    await expect(() => this.apply(file)).toPass({ timeout: 60_000 });
     await expect(async () => {
       const { relationships } = await this.admin("status");
       expect(relationships).toMatchObject([{ state: "NORMAL" }, { state: "NORMAL" }]);

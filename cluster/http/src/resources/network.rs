@@ -248,9 +248,10 @@ async fn put(call: Call) -> Result<Json<NetworkChange>, Problem> {
     apply(&call, async || {
         let file = read(&call).await?.map_err(invalid_file)?;
         let source = source_files(&file);
-        let draft = Draft {
+        let mut draft = Draft {
             source,
             file,
+            origin: v1::VersionOrigin::File,
             note: String::new(),
             edit: None,
             warnings: Vec::new(),
@@ -259,6 +260,7 @@ async fn put(call: Call) -> Result<Json<NetworkChange>, Problem> {
         if matches!(&draft.source[..], [only] if is_json(&only.text))
             && let Some(active) = active_network(&call.access).await?
         {
+            draft.origin = v1::VersionOrigin::Json;
             return keep_source(&call.access, active, draft).await;
         }
         Ok(draft)
@@ -369,6 +371,7 @@ async fn rollback(call: Call) -> Result<Json<NetworkChange>, Problem> {
         Ok(Draft {
             file,
             source,
+            origin: v1::VersionOrigin::Edit,
             note: format!("rollback to version {version}"),
             edit: None,
             warnings: Vec::new(),

@@ -5,10 +5,9 @@ use axum::Json;
 use axum::http::{HeaderName, StatusCode, header};
 use leasehold_client::StoreAccess;
 use leasehold_client::network::{
-    NetworkChange, NetworkFile, Plan, active_network, as_text, fetch_version, keep_joined,
-    stored_source,
+    NetworkChange, NetworkFile, Plan, Proposal, active_network, as_text, fetch_version,
+    keep_joined, stored_source, unless_outdated,
 };
-use leasehold_common::exit::Failure;
 use leasehold_config::parser::Checked;
 use leasehold_config::{
     ConfigError, ConfigErrors, NetworkConfig, compare, resolve_against, without_file,
@@ -233,6 +232,8 @@ struct ChangeQuery {
     dry_run: bool,
     /// Allows a change through which clients lose their leases or their server.
     allow_lease_loss: bool,
+    /// Fails if a later version has been applied, and lets a file overwrite the edits up to this one.
+    expected_version: Option<u64>,
     /// The reason for the change, shown in the list of versions.
     note: Option<String>,
     /// Applies only the changes for this relationship.
@@ -243,6 +244,8 @@ struct ChangeQuery {
 pub(super) struct Draft {
     pub(super) file: Checked<NetworkConfig>,
     pub(super) source: Vec<v1::SourceFile>,
+    /// With `If-Match`, every change is an edit instead.
+    pub(super) origin: v1::VersionOrigin,
     /// Used if the request has no note.
     pub(super) note: String,
     pub(super) edit: Option<Edit>,
@@ -267,6 +270,7 @@ impl Draft {
         Ok(Self {
             file,
             source,
+            origin: v1::VersionOrigin::Edit,
             note,
             edit: Some(edit),
             warnings,
@@ -297,7 +301,7 @@ pub(super) async fn apply(
 ) -> Result<Json<NetworkChange>, Problem> {
     // Concurrent changes would only make each other start again, and each holds several copies of the network.
     static TURN: Mutex<()> = Mutex::const_new(());
-    let query = call.query()?;
+    let query: ChangeQuery = call.query()?;
 
     let _turn = TURN.lock().await;
     let required = Tag::required(call).await?;
@@ -306,7 +310,7 @@ pub(super) async fn apply(
         if let Some(change) = attempt(call, &query, required.as_ref(), draft().await?).await? {
             return Ok(Json(change));
         }
-        if required.is_some() {
+        if required.is_some() || query.expected_version.is_some() {
             return Err(changed());
         }
     }
@@ -327,6 +331,7 @@ async fn attempt(
     let Draft {
         file,
         mut source,
+        origin,
         note,
         edit,
         mut warnings,
@@ -354,15 +359,15 @@ async fn attempt(
     // The active network must still match both the caller's tag and the source that was edited.
     let tags = || required.into_iter().chain(base.map(|base| &base.tag));
     let version = tags().next().map_or(0, |tag| tag.version);
-    let plan = Plan::new(
-        access,
-        &file,
+    let proposal = Proposal {
+        file: &file,
         source,
-        version,
-        query.only.as_deref(),
-        query.note.clone().unwrap_or(note),
-    );
-    let Some(mut plan) = unless_outdated(plan.await)? else {
+        origin: required.map_or(origin, |_| v1::VersionOrigin::Edit),
+        expected_version: query.expected_version.unwrap_or(version),
+        only: query.only.as_deref(),
+        note: query.note.clone().unwrap_or(note),
+    };
+    let Some(mut plan) = unless_outdated(Plan::new(access, proposal).await)? else {
         return Ok(None);
     };
 
@@ -392,6 +397,15 @@ async fn carry_out(
     if query.dry_run {
         return Ok(Some(plan.change));
     }
+    if !plan.change.undone.is_empty() {
+        let detail = format!(
+            "this file would undo edits from the console or the API. Nothing was changed; make your change in \
+             /v1/network/source and send it with If-Match, or add expected_version={} to overwrite them",
+            plan.change.based_on
+        );
+        return Err(Problem::new(StatusCode::CONFLICT, "undoes_edits", detail)
+            .with("undone", plan.change.undone));
+    }
     if plan.change.disruptive && !query.allow_lease_loss {
         let detail = "clients would lose their leases or their server. Nothing was changed; review the change \
                       with dry_run=true, and add allow_lease_loss=true if this is intended";
@@ -399,10 +413,7 @@ async fn carry_out(
             .with("effects", plan.change.effects));
     }
 
-    let based_on = plan.change.based_on;
-    let applied = plan
-        .apply(access, Some(based_on), !query.allow_lease_loss)
-        .await;
+    let applied = plan.apply(access, !query.allow_lease_loss).await;
     Ok(unless_outdated(applied)?.map(|applied| applied.change))
 }
 
@@ -410,14 +421,6 @@ async fn carry_out(
 pub(super) fn invalid_file(mut errors: ConfigErrors) -> Problem {
     errors.0.retain(|error| !error.is_warning);
     Problem::invalid(errors)
-}
-
-/// Returns `None` if the change was aborted because the network is no longer the expected one.
-fn unless_outdated<T>(result: Result<T, Failure>) -> Result<Option<T>, Failure> {
-    match result {
-        Err(failure) if failure.code == Some(tonic::Code::Aborted.into()) => Ok(None),
-        result => result.map(Some),
-    }
 }
 
 fn check_existence(call: &Call, subject: &str, exists: bool) -> Result<(), Problem> {

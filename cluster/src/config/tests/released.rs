@@ -11,6 +11,9 @@ use serde_json::Value;
 use crate::cli::Cli;
 use crate::config::any::AnyConfig;
 
+/// Flags of the latest release whose removal has an upgrade step in the changelog.
+const REMOVED_FLAGS: [&str; 1] = ["--refuse-lease-loss"];
+
 /// The directories of all releases that contain this path.
 fn releases(with: &str) -> Vec<PathBuf> {
     let all = Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/released");
@@ -167,6 +170,9 @@ fn commands_and_flags_of_earlier_releases_are_still_there() {
                     );
                 } else if line.starts_with('-') {
                     let (names, has_value) = option_of(line);
+                    if names.iter().any(|name| REMOVED_FLAGS.contains(name)) {
+                        continue;
+                    }
                     let is_match = |arg: &&Arg| names.iter().all(|name| has_name(arg, name));
                     option = command.get_arguments().find(is_match);
                     let takes_values = option.map(|option| option.get_action().takes_values());

@@ -72,6 +72,8 @@ pub enum Command {
     },
     /// Stores the text of a retained version of the network. Requires format 4.
     SaveSource(v1::NetworkSource),
+    /// Records that an operator's file now describes this version of the network. Requires format 7.
+    AdoptVersion(u64),
     /// Stages rows of an old cluster for a restore (FO-907).
     RestoreRows {
         /// Marks the first chunk, which discards the rows of any earlier attempt.
@@ -364,6 +366,7 @@ impl Command {
             },
             Body::Session(b) => Self::Session(Arc::new(SessionBatch::try_from(&b)?)),
             Body::SaveSource(source) => Self::SaveSource(source),
+            Body::AdoptVersion(version) => Self::AdoptVersion(version),
             Body::Network(n) => Self::ApplyNetwork {
                 expected_version: n.expected_version,
                 network: Box::new(n.network.ok_or(ConvertError::Missing("network"))?),
@@ -458,6 +461,7 @@ impl Command {
             }),
             Self::Session(batch) => Body::Session(batch.as_ref().into()),
             Self::SaveSource(source) => Body::SaveSource(source.clone()),
+            Self::AdoptVersion(version) => Body::AdoptVersion(*version),
             Self::ApplyNetwork {
                 expected_version,
                 network,

@@ -5,7 +5,7 @@
 //! Every predicate is true for the entries that this binary writes; the other branch only replays old ones.
 
 /// The version of the command and row encoding, and of the commands' semantics.
-pub const FORMAT_VERSION: u32 = 6;
+pub const FORMAT_VERSION: u32 = 7;
 
 /// The format of the previous release, and the oldest that a leader writes.
 pub const FORMAT_PREVIOUS_RELEASE: u32 = 6;
@@ -141,6 +141,13 @@ rules_since! { 6:
     import_keeps_fixed_leases,
     /// An import keeps relay data, and leases outside the pools on links with a lookup.
     imports_subscribers,
+}
+
+rules_since! { 7:
+    /// A version of the network records whether it is an edit or comes from a file.
+    records_origins,
+    /// No PTR record is removed for a lease whose DNS name belongs to someone else.
+    spares_taken_names,
 }
 
 /// Maximum due leases handled per apply, and maximum leases freed per relationship. While work remains, the leader

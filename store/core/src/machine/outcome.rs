@@ -73,6 +73,7 @@ pub enum Outcome {
     },
     NetworkRefused(NetworkRefusal),
     SourceSaved,
+    VersionAdopted,
     NotBootstrapped,
     /// The session is refused because the store has lost data (R11).
     DataLost,

@@ -134,7 +134,7 @@ fn last_applied(machine: &Machine) -> u64 {
 impl AdminService {
     pub(super) async fn apply(
         &self,
-        request: v1::ApplyNetworkRequest,
+        mut request: v1::ApplyNetworkRequest,
         caller: &Caller,
     ) -> Result<v1::ApplyNetworkAnswer, Status> {
         if request.network.is_none() {
@@ -173,11 +173,17 @@ impl AdminService {
             ));
         }
 
+        if !self.replica.lock().machine.records_origins() {
+            request.set_origin(v1::VersionOrigin::Unspecified);
+        }
+
         let mut version = last_applied(&self.replica.lock().machine);
         self.ensure_secret(&network).await?;
         if !response.unchanged {
             version = self.add_version(network, request, caller).await?;
             response.version = version;
+        } else if request.origin() == v1::VersionOrigin::File {
+            self.propose(Command::AdoptVersion(version)).await?;
         }
 
         if response.source_changed {
@@ -231,6 +237,7 @@ impl AdminService {
                 .map(|identity| identity.name().to_owned())
                 .unwrap_or_default(),
             note: request.note,
+            origin: request.origin,
         };
         let expected_version = request.expected_version;
         let command = Command::ApplyNetwork {

@@ -16,6 +16,7 @@ use super::waiting::WaitPlan;
 use leasehold_frontend_core::engine::Limits;
 use leasehold_proto::sabotage::Mechanism;
 use leasehold_proto::v1;
+use leasehold_store_core::machine::FORMAT_PREVIOUS_RELEASE;
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 use std::ops::Range;
@@ -154,8 +155,9 @@ pub struct Plan {
     /// Whether clients start with another server's leases.
     pub(super) migrates: bool,
     pub(super) access: AccessPlan,
-    /// Until this time, the leader writes the format before the current one.
+    /// Until this time, the leader writes `old_format`.
     pub(super) upgrade_at: Nanos,
+    pub(super) old_format: u32,
     pub(super) services: Services,
     pub(super) disasters: DisasterPlan,
     /// Set in the runs that measure waiting.
@@ -298,6 +300,7 @@ impl Plan {
             migrates: false,
             access: AccessPlan::default(),
             upgrade_at: 0,
+            old_format: FORMAT_PREVIOUS_RELEASE,
             services: Services::default(),
             disasters: DisasterPlan::default(),
             waiting: None,

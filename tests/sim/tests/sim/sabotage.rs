@@ -263,12 +263,12 @@ fn scenarios_pass_with_all_safeguards_enabled() {
     }
 }
 
-/// The previous format lacks safeguards that no switch turns off.
+/// That format lacks safeguards that no switch turns off.
 #[test]
 #[ignore = "suite: simulation"]
 fn duplicates_of_format_5_are_detected() {
     for (name, plan) in [SUBSCRIBERS, POWER_CUTS] {
-        let found = first_failure(SEEDS, |seed| plan(seed).without_upgrade())
+        let found = first_failure(SEEDS, |seed| plan(seed).with_format(5))
             .unwrap_or_else(|| panic!("`{name}` finds nothing"));
         println!("{name}: seed {}: {}", found.seed, found.violation);
     }

@@ -239,23 +239,24 @@ impl Fault {
 
                 let file = lab.dir().join("hosts.csv");
                 std::fs::write(&file, csv)?;
-                let _refused = cluster.admin(&["hosts", "import", &file.to_string_lossy()]);
+                let _refused = cluster.admin(&[
+                    "hosts",
+                    "import",
+                    &file.to_string_lossy(),
+                    "--allow-lease-loss",
+                ]);
                 Ok(())
             }
             Self::RolledBack(edit) => {
                 let mut edited = trial.network;
                 edited.edit(edit);
-                let file = lab.dir().join("tried.toml");
-                std::fs::write(&file, edited.text())?;
                 // `[timing]` applies to the whole network.
                 let only: &[&str] = if edit == Edit::Times {
                     &[]
                 } else {
                     &["--only", "pair"]
                 };
-                if let Err(error) =
-                    cluster.admin(&[&["network", "apply", &file.to_string_lossy()], only].concat())
-                {
+                if let Err(error) = cluster.apply_with(&edited.text(), only) {
                     println!("    the edit was refused: {error:#}");
                 }
                 Ok(())
@@ -310,7 +311,12 @@ impl Fault {
             Self::RolledBack(_) => {
                 wait_until("an edit to be rolled back", RECOVERY_TIMEOUT, || {
                     Ok(cluster
-                        .admin(&["network", "rollback", &trial.version.to_string()])
+                        .admin(&[
+                            "network",
+                            "rollback",
+                            &trial.version.to_string(),
+                            "--allow-lease-loss",
+                        ])
                         .ok()
                         .map(drop))
                 })

@@ -1,6 +1,7 @@
 //! The HTTP API of real store nodes.
 
 mod clients;
+mod edits;
 mod model;
 mod network;
 mod proxies;

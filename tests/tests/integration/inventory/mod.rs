@@ -116,7 +116,7 @@ fn a_removal_obeys_the_lease_loss_guard() {
         .unwrap();
 
     // A rename takes no lease, but giving the address to another machine does.
-    let guarded = ["netbox", "--refuse-lease-loss"];
+    let guarded = ["netbox"];
     let renamed = format!("name,duid,addresses\nbusy-too,{duid},2001:db8:1::77\n");
     assert_eq!(
         sync(cluster, &renamed, &guarded).unwrap()["waits"],
@@ -130,11 +130,7 @@ fn a_removal_obeys_the_lease_loss_guard() {
     assert_eq!(names(cluster), "busy-too");
     assert_eq!(has_it(cluster), Ok(Some(())));
 
-    check_contains(
-        sync(cluster, &file(&[1]), &["netbox", "--refuse-lease-loss"]).unwrap_err(),
-        "busy",
-    )
-    .unwrap();
+    check_contains(sync(cluster, &file(&[1]), &["netbox"]).unwrap_err(), "busy").unwrap();
     check_contains(names(cluster), "busy").unwrap();
     sync(cluster, &file(&[1]), &["netbox", "--allow-lease-loss"]).unwrap();
     assert_eq!(names(cluster), "h1");

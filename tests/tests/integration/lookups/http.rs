@@ -446,15 +446,7 @@ fn the_lease_loss_guard_covers_answers() {
     ];
     for (old, new, reason) in changes {
         std::fs::write(&file, network("").replace(old, new)).unwrap();
-        let output = admin(
-            cluster,
-            &[
-                "network",
-                "apply",
-                file.to_str().unwrap(),
-                "--refuse-lease-loss",
-            ],
-        );
+        let output = admin(cluster, &["network", "apply", file.to_str().unwrap()]);
         assert!(!output.status.success());
         check_contains(format!("{output:?}"), reason).unwrap();
     }

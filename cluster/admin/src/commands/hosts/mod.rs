@@ -208,7 +208,7 @@ pub(super) async fn run(
                 access,
                 host,
                 new.replace,
-                new.lease_loss.is_refused(&global.store)?,
+                new.lease_loss.is_refused(),
             )
             .await
         }
@@ -232,7 +232,7 @@ pub(super) async fn run(
                 access,
                 file,
                 *dry_run,
-                lease_loss.is_refused(&global.store)?,
+                lease_loss.is_refused(),
                 sync,
             )
             .await

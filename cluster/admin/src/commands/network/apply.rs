@@ -3,7 +3,7 @@
 use clap::Args;
 use leasehold_client::StoreAccess;
 use leasehold_client::hosts::waits;
-use leasehold_client::network::Plan;
+use leasehold_client::network::{Plan, Proposal, unless_outdated};
 use leasehold_common::exit::{ExitKind, Failure};
 use leasehold_common::output;
 use leasehold_config::NetworkConfig;
@@ -20,7 +20,7 @@ pub(crate) struct ApplyOptions {
     /// Validate and show the changes without applying them.
     #[arg(long)]
     pub(super) dry_run: bool,
-    /// Fail if an operator has applied a version newer than N [default: no check].
+    /// Fail if an operator has applied a version newer than N, and overwrite the edits up to N.
     #[arg(long, value_name = "N", default_value_t = 0, hide_default_value = true)]
     pub(super) expected_version: u64,
     /// Apply only the changes for this relationship.
@@ -35,31 +35,53 @@ pub(crate) struct ApplyOptions {
     pub(super) note: Option<String>,
     /// Skip the confirmation prompt (shown only in a terminal).
     ///
-    /// This does not override --refuse-lease-loss or the profile's `refuse_lease_loss`.
+    /// This does not replace --allow-lease-loss.
     #[arg(long)]
     yes: bool,
     #[command(flatten)]
     lease_loss: LeaseLoss,
 }
 
+/// How often a change is planned while others keep changing the network.
+const ATTEMPTS_MAX: u32 = 5;
+
 pub(super) async fn apply(
     global: &GlobalOptions,
     access: &StoreAccess,
     file: &Checked<NetworkConfig>,
     source: Vec<v1::SourceFile>,
+    origin: v1::VersionOrigin,
     options: &ApplyOptions,
     note: String,
 ) -> Result<String, Failure> {
-    let plan = Plan::new(
-        access,
+    let proposal = Proposal {
         file,
         source,
-        options.expected_version,
-        options.only.as_deref(),
+        origin,
+        expected_version: options.expected_version,
+        only: options.only.as_deref(),
         note,
-    )
-    .await?;
+    };
 
+    if options.expected_version == 0 {
+        for _ in 1..ATTEMPTS_MAX {
+            let result = attempt(global, access, proposal.clone(), options).await;
+            if let Some(text) = unless_outdated(result)? {
+                return Ok(text);
+            }
+            output::eprint("The network has changed meanwhile. Comparing again.");
+        }
+    }
+    attempt(global, access, proposal, options).await
+}
+
+async fn attempt(
+    global: &GlobalOptions,
+    access: &StoreAccess,
+    proposal: Proposal<'_>,
+    options: &ApplyOptions,
+) -> Result<String, Failure> {
+    let plan = Plan::new(access, proposal).await?;
     if !options.dry_run {
         for change in view::changes(&plan.change) {
             output::eprint(change);
@@ -69,37 +91,24 @@ pub(super) async fn apply(
         output::eprint(warning);
     }
 
-    let refuse_lease_loss = options.lease_loss.is_refused(&global.store)?;
-    let is_refused = refuse_lease_loss && plan.takes_leases;
+    let refusal = refusal(&plan, options);
     if options.dry_run {
-        let text = global.render(&plan.change, |change| {
+        if let Some(reason) = refusal {
+            output::eprint(format_args!(
+                "warning: this would be refused, because {reason}"
+            ));
+        }
+        return global.render(&plan.change, |change| {
             [vec![view::result(change)], view::changes(change)]
                 .concat()
                 .join("\n")
-        })?;
-        if !is_refused {
-            return Ok(text);
-        }
-
-        // Only the flag makes a preview fail.
-        if !options.lease_loss.refuse_lease_loss {
-            output::eprint(
-                "warning: clients would lose their leases, so this change requires --allow-lease-loss",
-            );
-            return Ok(text);
-        }
-        output::print(text)?;
+        });
     }
-
-    if is_refused {
-        let message = "refused: clients would lose their leases. Nothing was changed; use --allow-lease-loss if \
-                       this is intended";
+    if let Some(reason) = refusal {
+        let message = format!("nothing was changed, because {reason}");
         return Err(Failure::new(ExitKind::Refused, message));
     }
 
-    // The operator confirms changes to one version, so the store must refuse them if another is
-    // applied during the prompt.
-    let mut confirmed_version = None;
     if plan.change.disruptive
         && !options.yes
         && let Some(terminal) = output::terminal()
@@ -110,17 +119,30 @@ pub(super) async fn apply(
              Apply it?"
         );
         confirm::require_yes(&question, terminal)?;
-        confirmed_version = Some(plan.change.based_on);
     }
 
-    let applied = plan
-        .apply(access, confirmed_version, refuse_lease_loss)
-        .await?;
+    let applied = plan.apply(access, options.lease_loss.is_refused()).await?;
     for warning in &applied.late_warnings {
         output::eprint(warning);
     }
     global.render(&applied.change, |change| match &applied.waits {
         Some(all) => format!("{}\n{}", view::result(change), waits::summary(all)),
         None => view::result(change),
+    })
+}
+
+/// Why the plan must not be applied, and what to do about it.
+fn refusal(plan: &Plan, options: &ApplyOptions) -> Option<String> {
+    if !plan.change.undone.is_empty() {
+        return Some(format!(
+            "the file would undo these edits:\n  {}\nTo keep them, fetch the network with `leasehold network show \
+             --source --dir DIR` and make your change there. To overwrite them, add --expected-version {}",
+            plan.change.undone.join("\n  "),
+            plan.change.based_on
+        ));
+    }
+
+    (plan.takes_leases && options.lease_loss.is_refused()).then(|| {
+        "clients would lose their leases; add --allow-lease-loss if this is intended".to_owned()
     })
 }

@@ -27,9 +27,9 @@ use apply::{ApplyOptions, apply};
 pub(crate) enum NetworkAction {
     /// Validate and apply a network file.
     ///
-    /// Prints the changes before applying them. If clients would lose their leases or their server, the
-    /// command asks for confirmation, but only when run from a terminal. An unchanged configuration creates no
-    /// new version.
+    /// Prints the changes before applying them. Refuses a file that would take leases from clients, or undo an
+    /// edit from the console or the API. If clients would notice the change, the command asks for confirmation, but
+    /// only when run from a terminal. An unchanged configuration creates no new version.
     Apply {
         /// Network file in TOML or JSON, or `-` for standard input.
         file: PathBuf,
@@ -46,7 +46,7 @@ pub(crate) enum NetworkAction {
         /// Print the files as they were applied, with their comments.
         #[arg(long)]
         source: bool,
-        /// With --source, save the files in this new or empty directory, so that `include` still works.
+        /// With --source, save the files in this new or empty directory, as is required if they use `include`.
         #[arg(long, requires = "source")]
         dir: Option<PathBuf>,
     },
@@ -129,6 +129,7 @@ pub(super) async fn run(
                 access,
                 &file,
                 source_files(&file),
+                v1::VersionOrigin::File,
                 how,
                 how.note.clone().unwrap_or_default(),
             )
@@ -145,6 +146,7 @@ pub(super) async fn run(
                 access,
                 &file,
                 stored_source(access, *version, false).await?,
+                v1::VersionOrigin::Edit,
                 how,
                 note,
             )

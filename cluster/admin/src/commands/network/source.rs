@@ -4,9 +4,10 @@ use std::io::{self, Write};
 use std::path::{Component, Path};
 
 use leasehold_client::StoreAccess;
-use leasehold_client::network::{fetch_source, source_files};
+use leasehold_client::network::{Edits, fetch_source, source_files};
 use leasehold_common::exit::Failure;
-use leasehold_common::output::{self, sanitize};
+use leasehold_common::format::Output;
+use leasehold_common::output;
 use leasehold_config::NetworkConfig;
 use leasehold_proto::v1;
 use serde_json::json;
@@ -19,8 +20,8 @@ pub(super) async fn show(
     version: u64,
     dir: Option<&Path>,
 ) -> Result<String, Failure> {
-    let source = fetch_source(access, version, global.stale).await?;
     if let Some(dir) = dir {
+        let source = fetch_for_editing(access, version, global.stale).await?;
         let paths = save(&source.files, dir)?;
         warn_if_different(&source.files, &paths);
         return global.render(
@@ -29,28 +30,38 @@ pub(super) async fn show(
         );
     }
 
+    let source = fetch_source(access, version, global.stale).await?;
+    if source.files.len() > 1 && global.output == Output::Table {
+        return Err(Failure::usage(format!(
+            "the source has {} files; add --dir DIR to save them, or omit --source to print the network as one file",
+            source.files.len()
+        )));
+    }
+
     let files: Vec<_> = source
         .files
         .iter()
         .map(|file| json!({ "name": file.name, "text": file.text }))
         .collect();
     let view = json!({ "version": source.version, "files": files });
-    global.render(&view, |_| joined_text(&source.files))
+    let text = source.files.into_iter().map(|file| file.text).collect();
+    global.render(&view, |_| text)
 }
 
-/// The text of the only file, or else of all files, each under its name and after a warning.
-fn joined_text(files: &[v1::SourceFile]) -> String {
-    if let [only] = files {
-        return only.text.clone();
-    }
+/// The source of a version. That of the active one gets a comment that names the edits it includes.
+async fn fetch_for_editing(
+    access: &StoreAccess,
+    version: u64,
+    stale: bool,
+) -> Result<v1::NetworkSource, Failure> {
+    // Listed first, so that no later edit counts as included.
+    let edits = Edits::fetch(access, v1::VersionOrigin::File, stale).await?;
+    let mut source = fetch_source(access, version, stale).await?;
 
-    output::eprint(
-        "warning: this output joins several files, so it cannot be applied; save them with --dir DIR",
-    );
-    let titled = files
-        .iter()
-        .map(|file| format!("# ==> {} <==\n{}", sanitize(&file.name), file.text));
-    titled.collect::<Vec<_>>().join("\n")
+    if let Some(main) = source.files.first_mut().filter(|_| version == 0) {
+        main.text = edits.mark(std::mem::take(&mut main.text));
+    }
+    Ok(source)
 }
 
 /// Saves the files and returns their paths, the main file's first. The names come from whoever applied the version, so

@@ -240,6 +240,7 @@ impl Machine {
                 self.apply_network(*expected_version, written, parsed, about, out)
             }
             Command::SaveSource(source) => versions::save_source(&mut self.cluster, source),
+            Command::AdoptVersion(version) => versions::adopt(&mut self.cluster, *version),
             Command::RestoreRows { first, rows } => self.restore_rows(*first, &rows.0),
             Command::DeclareDown { frontend, newest } => {
                 termination::declare_down(&mut self.session_writer(), frontend, *newest, out)

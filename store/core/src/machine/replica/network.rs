@@ -111,6 +111,7 @@ impl Machine {
             at_unix_ms: self.cluster.unix_ms,
             by: frontend.to_string(),
             note,
+            ..v1::VersionNote::default()
         };
         versions::save_active_version(&mut self.cluster, about);
     }

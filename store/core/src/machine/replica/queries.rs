@@ -546,6 +546,12 @@ impl Machine {
         versions::check_expected(&self.cluster, expected)
     }
 
+    /// Whether every store node keeps the origin of a version. Until then, entries must not have one.
+    #[must_use]
+    pub fn records_origins(&self) -> bool {
+        self.cluster.format.records_origins()
+    }
+
     /// The kept versions by number, oldest first, each with who applied it.
     pub fn versions(&self) -> impl DoubleEndedIterator<Item = (u64, v1::VersionNote)> {
         self.cluster

@@ -12,6 +12,7 @@ fn about(note: &str) -> v1::VersionNote {
         at_unix_ms: 1_790_000_000_000,
         by: "alice".into(),
         note: note.into(),
+        ..v1::VersionNote::default()
     }
 }
 

@@ -7,7 +7,7 @@ use crate::sim::clock::ms;
 use crate::sim::world::{Event, World, trace};
 use leasehold_proto::time::ClusterTime;
 use leasehold_proto::types::LogIndex;
-use leasehold_store_core::machine::{Command, CommandBatch, FORMAT_VERSION, Outcome};
+use leasehold_store_core::machine::{Command, CommandBatch, Outcome};
 use leasehold_store_core::manager::Token;
 use rand::Rng;
 use std::hash::Hash;
@@ -23,7 +23,7 @@ impl World {
     pub(super) fn new_entry(&self, stamp: ClusterTime, commands: Vec<Command>) -> CommandBatch {
         let mut batch = CommandBatch::new(stamp, commands);
         if self.now < self.plan.upgrade_at {
-            batch.format = FORMAT_VERSION - 1;
+            batch.format = self.plan.old_format;
         }
         batch
     }

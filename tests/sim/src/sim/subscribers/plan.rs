@@ -155,9 +155,10 @@ impl Plan {
         plan.without_faults().without_delays()
     }
 
-    /// The same plan, but the store never reaches the current format.
+    /// The same plan, but the store always writes this format.
     #[must_use]
-    pub fn without_upgrade(mut self) -> Self {
+    pub fn with_format(mut self, format: u32) -> Self {
+        self.old_format = format;
         self.upgrade_at = Nanos::MAX;
         self
     }

@@ -198,6 +198,15 @@ pub(crate) fn save_source(cluster: &mut Cluster, source: &v1::NetworkSource) -> 
     Outcome::SourceSaved
 }
 
+/// Marks a version as one from a file.
+pub(crate) fn adopt(cluster: &mut Cluster, version: u64) -> Outcome {
+    if let Some(row) = cluster.versions.get_mut(&version) {
+        let about = row.about.get_or_insert_default();
+        about.set_origin(v1::VersionOrigin::File);
+    }
+    Outcome::VersionAdopted
+}
+
 /// Whether applying a completed configuration would leave the active one as it is. `active` is that one as written.
 #[must_use]
 pub fn is_same_network(active: v1::Network, new: &v1::Network) -> bool {
