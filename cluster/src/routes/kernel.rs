@@ -20,6 +20,14 @@ pub(super) struct Kernel {
     protocol: u8,
     /// The next hop towards each relay that is not on-link. Linux does not resolve gateways recursively.
     gateways: BTreeMap<Ipv6Addr, Hop>,
+    spared: Spared,
+}
+
+/// The installed routes that may be newer than the leases, and that a reconciliation must therefore leave alone.
+#[derive(Debug)]
+enum Spared {
+    All,
+    Only(BTreeSet<Prefix>),
 }
 
 /// A dedicated metric keeps these routes from replacing others, and lets static routes take precedence.
@@ -132,6 +140,23 @@ impl Kernel {
             table: table.unwrap_or(MAIN_TABLE),
             protocol,
             gateways: BTreeMap::new(),
+            spared: Spared::Only(BTreeSet::new()),
+        }
+    }
+
+    /// Prepares for routes from a new snapshot. If that is incomplete, it only adds to the installed ones.
+    pub(super) fn start_over(&mut self, is_incomplete: bool) {
+        self.spared = if is_incomplete {
+            Spared::All
+        } else {
+            Spared::Only(BTreeSet::new())
+        };
+    }
+
+    /// Stops sparing the route of a prefix whose lease has just changed.
+    pub(super) fn confirm(&mut self, prefix: Prefix) {
+        if let Spared::Only(prefixes) = &mut self.spared {
+            prefixes.remove(&prefix);
         }
     }
 
@@ -232,7 +257,7 @@ impl Kernel {
             .collect())
     }
 
-    async fn install(&self, desired: &BTreeMap<Prefix, Hop>) -> Result<(), String> {
+    async fn install(&mut self, desired: &BTreeMap<Prefix, Hop>) -> Result<(), String> {
         let installed = self.installed().await?;
         let is_installed = |prefix, hop: &Hop| {
             installed.get(prefix).is_some_and(|route| {
@@ -249,6 +274,14 @@ impl Kernel {
             .keys()
             .filter(|prefix| !desired.contains_key(prefix))
             .map(|prefix| (*prefix, None));
-        self.apply(&missing.chain(stale).collect::<Vec<_>>()).await
+
+        let is_spared = |(prefix, _): &Change| match &self.spared {
+            Spared::All => installed.contains_key(prefix),
+            Spared::Only(prefixes) => installed.contains_key(prefix) && prefixes.contains(prefix),
+        };
+        let (spared, changes): (Vec<_>, Vec<_>) = missing.chain(stale).partition(is_spared);
+
+        self.spared = Spared::Only(spared.into_iter().map(|(prefix, _)| prefix).collect());
+        self.apply(&changes).await
     }
 }

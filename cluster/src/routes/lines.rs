@@ -7,15 +7,15 @@ use serde_json::{Value, json};
 
 use super::table::{Change, Hop};
 
-/// Formats the changes of one revision. A snapshot starts with `reset`, which makes the consumer drop its routes.
+/// Formats the changes of one revision. `reset` makes the consumer drop its routes.
 pub(super) fn lines(
     output: Output,
     revision: Revision,
     changes: &[Change],
-    is_snapshot: bool,
+    is_reset: bool,
 ) -> Result<String, Failure> {
     let mut items = Vec::new();
-    if is_snapshot {
+    if is_reset {
         items.push((json!({ "event": "reset" }), "reset".to_owned()));
     }
     items.extend(changes.iter().map(item));

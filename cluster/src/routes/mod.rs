@@ -1,7 +1,8 @@
 //! `leasehold routes`: prints routes for delegated prefixes or installs them in the kernel
 //! (docs/guides/integrations.md).
 //!
-//! It queries only the store. Routes stay unchanged while the store is unreachable.
+//! It queries only the store. Routes stay unchanged while the store is unreachable, and a list of leases that may be
+//! incomplete only adds routes.
 
 mod attached;
 mod kernel;
@@ -26,7 +27,7 @@ use leasehold_config::parse_prefix_or_address;
 use leasehold_frontend_core::engine::Interface;
 use leasehold_proto::types::Prefix;
 use leasehold_proto::v1::watch_leases_request::From;
-use leasehold_proto::v1::{HeldLease, LeaseSelection, Revision, ShowNetworkRequest};
+use leasehold_proto::v1::{HeldLease, LeasePiece, LeaseSelection, Revision, ShowNetworkRequest};
 use leasehold_proto_grpc::feed::{Feed, FeedError, Watch};
 
 use attached::{Attachment, Candidates, has_wildcard};
@@ -160,6 +161,7 @@ pub(crate) fn run(command: &RoutesCommand) -> Result<(), Failure> {
             kernel,
             reconcile_at: Instant::now(),
             has_snapshot: false,
+            is_incomplete: false,
             store_problem: Problem::new("reconnected to the store"),
             kernel_problem: Problem::new("kernel routes are up to date again"),
             unplaced_links: BTreeSet::new(),
@@ -207,6 +209,8 @@ struct Follower<'c> {
     reconcile_at: Instant,
     /// Whether `table` has all routes. With `--after`, only the consumer knows the earlier ones.
     has_snapshot: bool,
+    /// Whether the last snapshot may have lacked leases.
+    is_incomplete: bool,
     store_problem: Problem,
     kernel_problem: Problem,
     /// The links for which a prefix without an interface has been reported.
@@ -257,14 +261,20 @@ impl<'c> Follower<'c> {
 
             let is_snapshot = watch.is_none();
             let next = match &mut watch {
-                Some(watch) => watch
-                    .next()
-                    .await
-                    .map(|chunk| (chunk.revision.unwrap_or_default(), chunk.leases)),
+                Some(watch) => watch.next().await,
                 None => self.all_leases().await,
             };
             match next {
-                Ok((revision, mut leases)) => {
+                // Only a new snapshot shows which of the spared routes have no lease.
+                Ok(chunk) if !is_snapshot && self.is_incomplete && !chunk.is_incomplete => {
+                    watch = None;
+                }
+                Ok(chunk) => {
+                    if is_snapshot {
+                        self.set_incomplete(chunk.is_incomplete);
+                    }
+                    let revision = chunk.revision.unwrap_or_default();
+                    let mut leases = chunk.leases;
                     last_revision = revision;
                     let unix_ms =
                         u64::try_from(UNIX_EPOCH.elapsed().unwrap_or_default().as_millis())
@@ -296,12 +306,7 @@ impl<'c> Follower<'c> {
                     }
 
                     if self.command.once {
-                        if self.kernel_problem.is_present {
-                            return Err(Failure::other(
-                                "failed to install some routes in the kernel",
-                            ));
-                        }
-                        return Ok(());
+                        return self.outcome();
                     }
                     watch.get_or_insert_with(|| {
                         self.feed.watch(&SELECTION, Some(From::After(revision)))
@@ -321,6 +326,38 @@ impl<'c> Follower<'c> {
                 self.reconcile().await;
             }
         }
+    }
+
+    fn set_incomplete(&mut self, is_incomplete: bool) {
+        if is_incomplete && !self.is_incomplete {
+            output::eprint(
+                "warning: the store has no leader or is recovering, so it may lack leases; keeping the routes that it \
+                 does not know of",
+            );
+        }
+        self.is_incomplete = is_incomplete;
+
+        if let Some(kernel) = &mut self.kernel {
+            kernel.start_over(is_incomplete);
+        }
+    }
+
+    /// The result of `--once`.
+    fn outcome(&self) -> Result<(), Failure> {
+        if self.kernel_problem.is_present {
+            return Err(Failure::other(
+                "failed to install some routes in the kernel",
+            ));
+        }
+
+        // A script would take the printed list for the whole table.
+        if self.is_incomplete && self.kernel.is_none() {
+            return Err(Failure::new(
+                ExitKind::Unreachable,
+                "the list may be incomplete, so remove no routes; see `leasehold status`",
+            ));
+        }
+        Ok(())
     }
 
     /// Checks that the links exist, because a mistyped name would lose its routes. Fails only if none exists, so that
@@ -377,22 +414,23 @@ impl<'c> Follower<'c> {
         }
     }
 
-    async fn all_leases(&self) -> Result<(Revision, Vec<HeldLease>), FeedError> {
+    /// A snapshot, as one chunk.
+    async fn all_leases(&self) -> Result<LeasePiece, FeedError> {
         let mut chunks = self.feed.query(&SELECTION).await?;
-        let mut revision = Revision::default();
-        let mut leases = Vec::new();
+        let mut all = LeasePiece::default();
 
         while let Some(chunk) = chunks.next().await? {
-            revision = chunk.revision.unwrap_or_default();
+            all.revision = chunk.revision;
+            all.is_incomplete |= chunk.is_incomplete;
 
             // A client's silence is compared with the present age of its interface, so it must reach the present too.
             let age_secs = u32::try_from(chunk.age_ms / 1000).unwrap_or(u32::MAX);
             for mut lease in chunk.leases {
                 lease.silent_secs = lease.silent_secs.saturating_add(age_secs);
-                leases.push(lease);
+                all.leases.push(lease);
             }
         }
-        Ok((revision, leases))
+        Ok(all)
     }
 
     async fn apply(
@@ -402,6 +440,14 @@ impl<'c> Follower<'c> {
         is_snapshot: bool,
     ) -> Result<(), Failure> {
         let mut changes = self.table.apply(leases, is_snapshot);
+        if let Some(kernel) = &mut self.kernel
+            && !is_snapshot
+        {
+            for (prefix, _) in self.table.routes_for(leases) {
+                kernel.confirm(prefix);
+            }
+        }
+
         match &self.kernel {
             Some(_) if is_snapshot => self.reconcile().await,
             Some(kernel) if !changes.is_empty() => {
@@ -418,11 +464,12 @@ impl<'c> Follower<'c> {
                         .iter()
                         .map(|(prefix, hop)| (*prefix, Some(hop.clone())))
                         .collect();
-                } else if !self.has_snapshot {
+                } else if !self.has_snapshot || self.is_incomplete {
                     changes = self.table.routes_for(leases);
                 }
                 if is_snapshot || !changes.is_empty() {
-                    output::print(lines(self.command.output, revision, &changes, is_snapshot)?)?;
+                    let is_reset = is_snapshot && !self.is_incomplete;
+                    output::print(lines(self.command.output, revision, &changes, is_reset)?)?;
                 }
             }
         }

@@ -111,7 +111,7 @@ impl Feed {
     }
 
     /// Returns the selected leases at a single revision. Falls back to a node without a leader only if no other
-    /// responds.
+    /// responds, and then marks the first chunk as incomplete.
     pub async fn query(&self, selection: &LeaseSelection) -> Result<Chunks, FeedError> {
         let call = |stale| {
             self.first_chunk(CHUNK_TIMEOUT, move |mut node| {
@@ -125,7 +125,11 @@ impl Feed {
         };
 
         let (first, rest) = match call(false).await {
-            Err(FeedError::Unavailable(_)) => call(true).await?,
+            Err(FeedError::Unavailable(_)) => {
+                let (mut first, rest) = call(true).await?;
+                first.is_incomplete = true;
+                (first, rest)
+            }
             answer => answer?,
         };
         Ok(Chunks {

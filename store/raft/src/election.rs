@@ -113,6 +113,11 @@ impl Election {
         self.logs.clear();
     }
 
+    /// The highest known commit index, once a leader has been heard.
+    pub(crate) fn announced(&self) -> Option<u64> {
+        self.last_contact.and(Some(self.committed))
+    }
+
     /// Whether a candidate with this last entry may be elected. Raft itself compares it with this node's log.
     pub(crate) fn allows(&self, candidate: Option<LogId>) -> bool {
         may_lead(log_end(candidate), &self.evidence())

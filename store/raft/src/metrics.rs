@@ -99,6 +99,9 @@ pub struct NodeMetrics {
     pub last_log: Option<u64>,
     /// The last index known to be committed.
     pub committed: Option<u64>,
+    /// Non-leaders only: the commit index that a leader last announced, if any has since this process started. Set only
+    /// by `RaftNode::metrics_now`.
+    pub announced: Option<u64>,
     /// The last index applied.
     pub applied: Option<u64>,
     /// The last index in the snapshot.
@@ -180,6 +183,7 @@ impl NodeMetrics {
             leader,
             last_log: raft.last_log_index,
             committed: raft.local_committed.map(|id| id.index),
+            announced: None,
             applied: raft.last_applied.map(|id| id.index),
             snapshot: raft.snapshot.map(|id| id.index),
             purged: raft.purged.map(|id| id.index),

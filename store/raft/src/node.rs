@@ -169,6 +169,7 @@ impl<R: Replicated> RaftNode<R> {
         let mut status = metrics::current(&self.inner.raft);
         if status.role != metrics::NodeRole::Leader {
             status.unreached = self.inner.channels.failures().into_keys().collect();
+            status.announced = self.inner.channels.election().announced();
             if self.inner.leader_lost.load(Ordering::Relaxed) {
                 status.leader_id = None;
                 status.leader = None;

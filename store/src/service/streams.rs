@@ -12,6 +12,8 @@ use crate::replica::Replica;
 
 /// Maximum number of unapplied entries on a node that counts as current.
 const LAG_MAX: u64 = 64;
+/// Less than a caller waits before it tries another node.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long a caller may leave a chunk unread. Longer than a frontend waits for its Leasequery requestor.
 const READ_TIMEOUT: Duration = Duration::from_secs(360);
 
@@ -34,6 +36,27 @@ pub(super) fn require_own_label(replica: &Replica, label: u32) -> Result<(), Sta
         ));
     }
     Ok(())
+}
+
+/// Waits until this node has applied all that it knows to be committed. Without that, the absence of a lease means
+/// nothing: a node that has just started names its former leader, and has no idea how far behind it is.
+pub(super) async fn catch_up(node: &RaftNode<Replica>) -> Result<(), Status> {
+    let raft = node.metrics_now();
+    let latest = match raft.role {
+        NodeRole::Leader => raft.last_log,
+        _ => raft.announced,
+    };
+
+    let mut updates = node.metrics();
+    let wait = async {
+        let latest = latest?;
+        while node.metrics_now().applied < Some(latest) {
+            updates.changed().await.ok()?;
+        }
+        Some(())
+    };
+    let caught_up = timeout(CATCH_UP_TIMEOUT, wait).await.ok().flatten();
+    caught_up.ok_or_else(|| Status::unavailable("this node has no leader or is lagging"))
 }
 
 /// Fails if this node may be far behind, unless stale data is acceptable.

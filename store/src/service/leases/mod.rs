@@ -27,7 +27,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status};
 
 use super::admin::view;
-use super::streams::{acquire_permit, require_current_leases, require_own_label, send};
+use super::streams::{acquire_permit, catch_up, require_current_leases, require_own_label, send};
 use crate::clock;
 use crate::replica::Replica;
 use crate::replica::recent::EntryStamp;
@@ -131,11 +131,13 @@ impl LeasesService {
             leases.sort_by_cached_key(|lease| (lease.unpack().binding.clone(), lease.prefix()));
             Ok(leases)
         };
+        let is_incomplete = self.node.replica().lock().machine.may_lack_leases();
         let (at, leases) = self.with_index(find).await?;
 
         let network = self.node.replica().lock().machine.network().cloned();
         let age = self.node.replica().lock().recent.age_of(at);
         let chunk_of = |leases| LeasePiece {
+            is_incomplete,
             age_ms: u64::try_from(age.as_millis()).unwrap_or(u64::MAX),
             ..chunk(at, leases, true)
         };
@@ -294,7 +296,12 @@ impl LeasesService {
             }
             index = index.max(reached.index);
 
+            let is_incomplete = self.node.replica().lock().machine.may_lack_leases();
             for chunk in next {
+                let chunk = LeasePiece {
+                    is_incomplete,
+                    ..chunk
+                };
                 if !send(chunks, Ok(chunk)).await {
                     return Ok(());
                 }
@@ -343,6 +350,9 @@ impl Leases for LeasesService {
         require_role(&request, &READERS)?;
         let request = request.into_inner();
         require_current_leases(&self.node, request.stale)?;
+        if !request.stale {
+            catch_up(&self.node).await?;
+        }
         let _records = self.node.replica().lock().keep_records()?;
 
         if self

@@ -183,6 +183,7 @@ pub(super) fn chunk(at: EntryStamp, leases: Vec<v1::HeldLease>, is_latest: bool)
         leases,
         is_latest,
         age_ms: 0,
+        is_incomplete: false,
     }
 }
 

@@ -26,6 +26,12 @@ impl Machine {
         self.cluster.old_promises_may_hold()
     }
 
+    /// Whether clients may hold leases that were lost with a cluster or with this one's data.
+    #[must_use]
+    pub fn may_lack_leases(&self) -> bool {
+        self.cluster.grants_are_held() || !self.data_loss().is_empty()
+    }
+
     /// Whether an AAAA record is for one of this cluster's addresses, and provably belongs to no lease. `is_owner`
     /// checks a DUID against the name's DHCID.
     #[must_use]

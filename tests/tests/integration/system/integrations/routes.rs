@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
 use leasehold_tests::cluster::binary;
+use leasehold_tests::disasters::Disaster;
 use leasehold_tests::interop::ExtraConfig;
 use leasehold_tests::netns::{Lab, Node, Proc, Side, in_lab, wait_until};
 
@@ -268,5 +269,83 @@ fn kernel_routes_follow_a_remote_relay_and_a_new_interface() -> Result<()> {
         }
 
         Ok(())
+    })
+}
+
+fn install_routes(lab: &Lab, router: Node, profile: &str) -> Result<Proc> {
+    let arguments = format!("routes --kernel -c $LAB/leasehold/{profile}");
+    let args = arguments
+        .split(' ')
+        .map(|arg| expand_lab_dir(lab, arg).into());
+    let argv = Vec::from_iter([binary().into_os_string()].into_iter().chain(args));
+    lab.spawn(router, &argv)
+}
+
+fn prefixes(clients: &Clients<'_>) -> BTreeSet<Ipv6Addr> {
+    let all = clients.all.values();
+    all.filter_map(|client| client.prefix).collect()
+}
+
+#[test]
+#[ignore = "suite: system"]
+fn an_outdated_node_adds_routes_but_removes_none() -> Result<()> {
+    in_lab("outdated routes", |lab| {
+        let mut cluster = cluster(lab, ExtraConfig::default())?;
+        let mut clients = Clients::new(lab)?;
+        clients.relay_to(&[Side::A]);
+        let router = machine(lab)?;
+        let mut routes = install_routes(lab, router, "admin.toml")?;
+        clients.add(0..2)?;
+        let early = prefixes(&clients);
+        wait_for_routes(lab, router, &early, Instant::now())?;
+
+        cluster.wait_caught_up(Node::Store(3))?;
+        cluster.stop_node(Node::Store(3))?;
+        clients.add(2..12)?;
+        let all = prefixes(&clients);
+        clients.release(0..2)?;
+        wait_for_routes(lab, router, &prefixes(&clients), Instant::now())?;
+
+        routes.kill()?;
+        cluster.kill_node(Node::Store(1))?;
+        cluster.kill_node(Node::Store(2))?;
+        cluster.run(Node::Store(3))?;
+        let mut routes = install_routes(lab, router, "admin-store-3.toml")?;
+        routes.wait_output("may lack leases", TIMEOUT)?;
+        wait_for_routes(lab, router, &all, Instant::now())?;
+
+        cluster.run(Node::Store(1))?;
+        wait_for_routes(lab, router, &prefixes(&clients), Instant::now()).map(drop)
+    })
+}
+
+#[test]
+#[ignore = "suite: interop"]
+fn routes_that_a_backup_lacks_are_kept_until_the_frontends_have_reported() -> Result<()> {
+    in_lab("restored routes", |lab| {
+        let mut cluster = cluster(lab, ExtraConfig::default())?;
+        let mut clients = Clients::new(lab)?;
+        clients.relay_to(&[Side::A]);
+        let router = machine(lab)?;
+        let mut routes = install_routes(lab, router, "admin.toml")?;
+        clients.add(0..2)?;
+        wait_for_routes(lab, router, &prefixes(&clients), Instant::now())?;
+        Disaster::StaleBackup.prepare(&mut cluster)?;
+        clients.add(2..12)?;
+        wait_for_routes(lab, router, &prefixes(&clients), Instant::now())?;
+
+        for side in [Side::A, Side::B] {
+            cluster.kill_node(Node::Frontend(side))?;
+        }
+        Disaster::StaleBackup.damage(&mut cluster)?;
+        routes.kill()?;
+        Disaster::StaleBackup.recover(&mut cluster)?;
+
+        // The missing route shows when the snapshot has been applied.
+        let known = format!("{}/56", clients.all[&0].prefix.unwrap());
+        lab.run(router, &["ip", "-6", "route", "del", &known])?;
+        let mut routes = install_routes(lab, router, "admin.toml")?;
+        routes.wait_output("may lack leases", TIMEOUT)?;
+        wait_for_routes(lab, router, &prefixes(&clients), Instant::now()).map(drop)
     })
 }
