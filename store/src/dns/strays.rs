@@ -18,7 +18,9 @@ use tokio::sync::watch;
 
 use super::connection::{Connection, Problem};
 use super::keys::KeyFile;
-use super::updates::{DHCID, Server, Verdict, is_from_duid, owner, remove_pointer, remove_stray};
+use super::updates::{
+    DHCID, Server, Verdict, fqdn, is_from_duid, owner, remove_pointer, remove_stray,
+};
 use crate::clock;
 use crate::outbox::Outbox;
 use crate::replica::SharedReplica;
@@ -34,13 +36,6 @@ pub(super) struct Search<'u> {
     pub(super) outbox: &'u Outbox,
     pub(super) keys: KeyFile,
     pub(super) leader_until: watch::Receiver<LocalTime>,
-}
-
-fn fqdn(name: &Name) -> String {
-    name.to_lowercase()
-        .to_ascii()
-        .trim_end_matches('.')
-        .to_owned()
 }
 
 impl Search<'_> {

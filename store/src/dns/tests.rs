@@ -94,6 +94,8 @@ fn run_job(is_reverse: bool, removing: bool, responses: &[ResponseCode]) -> (Ver
         addresses: vec![1],
         conflict_resolution: Default::default(),
         is_unconfirmed: false,
+        is_denied: false,
+        network: None,
     };
     let mut server = MockServer(responses, Vec::new());
     let verdict = execute(&job, &mut server).now_or_never().unwrap().unwrap();
@@ -108,10 +110,7 @@ fn name_is_added_if_unused_or_owned_by_the_client() {
     assert_eq!(verdict, Verdict::Done);
     assert_eq!(
         messages,
-        [
-            "NONE 255 => ANY 28, IN 28, ANY 49, IN 49",
-            "IN 49 => ANY 28, IN 28"
-        ]
+        ["NONE 255 => ANY 28, IN 28, ANY 49, IN 49", "IN 49 => IN 28"]
     );
     assert_eq!(
         run_job(false, false, &[YXDomain, NXRRSet, YXDomain]).0,
@@ -135,14 +134,17 @@ fn only_the_clients_records_are_removed() {
         (verdict, messages.join("; ")),
         (
             Verdict::Done,
-            "IN 49 => NONE 28; IN 49, NONE 1, NONE 28 => ANY 255".to_owned()
+            "IN 49 => NONE 28; IN 49, NONE 1, NONE 28 => ANY 49".to_owned()
         )
     );
     assert_eq!(run_job(false, true, &[NXRRSet]).0, Verdict::Done);
-    assert_eq!(run_job(true, false, &[NoError]).1, [" => ANY 12, IN 12"]);
+    assert_eq!(
+        run_job(true, false, &[NoError]).1,
+        ["NONE 12 => ANY 12, IN 12"]
+    );
     assert_eq!(
         run_job(true, true, &[NXRRSet]),
-        (Verdict::Done, vec!["IN 12 => ANY 12".to_owned()])
+        (Verdict::Done, vec![" => NONE 12".to_owned()])
     );
 }
 

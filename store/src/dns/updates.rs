@@ -4,7 +4,7 @@ use data_encoding::HEXLOWER;
 use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::rdata::{AAAA, NULL, PTR, TXT};
 use hickory_proto::rr::{DNSClass, Name, RData, Record, RecordType};
-use leasehold_model::network::names::reverse_name;
+use leasehold_model::network::names::{TTL_SECS, reverse_name};
 use leasehold_model::options::encode_name;
 use leasehold_proto::v1::{ConflictResolution, NameClaim, NameRow};
 use leasehold_store_core::machine::NameJob;
@@ -93,6 +93,13 @@ pub(super) fn guard(text: &TXT, row: &NameRow) -> Option<Guard> {
     }
 }
 
+pub(super) fn fqdn(name: &Name) -> String {
+    name.to_lowercase()
+        .to_ascii()
+        .trim_end_matches('.')
+        .to_owned()
+}
+
 /// A record without data, whose meaning depends on its class.
 fn bare(name: &Name, class: DNSClass, kind: RecordType) -> Record {
     let mut record = Record::update0(name.clone(), 0, kind);
@@ -128,10 +135,9 @@ pub(super) async fn execute<S: Server>(
     };
 
     let owner = owner(&job.row.duid, &job.row.fqdn);
-    let is_denied = job.row.claim() == NameClaim::Denied;
     match (job.is_reverse, removing) {
-        (_, false) if is_denied => Ok(Verdict::Taken),
-        (false, true) if is_denied => Ok(Verdict::Done),
+        (_, false) if job.is_denied => Ok(Verdict::Taken),
+        (false, true) if job.is_denied => Ok(Verdict::Done),
         (false, false) => add_addresses(job, &name, owner, server).await,
         (false, true) => remove_address(job, &name, owner, server).await,
         (true, false) => add_pointer(job, &reverse, name, server).await,
@@ -139,7 +145,8 @@ pub(super) async fn execute<S: Server>(
     }
 }
 
-/// Points the reverse name at `name`. An unconfirmed job never replaces a PTR record that points elsewhere.
+/// Points the reverse name at `name`. Replaces a PTR record only if it may be from an earlier lease, and never for an
+/// unconfirmed job.
 async fn add_pointer<S: Server>(
     job: &NameJob,
     reverse: &Name,
@@ -156,28 +163,49 @@ async fn add_pointer<S: Server>(
         changes: changes.clone(),
     };
 
-    let attempts = if job.is_unconfirmed {
-        vec![
-            update(vec![exact(reverse, DNSClass::IN, pointer)]),
-            update(vec![bare(reverse, DNSClass::NONE, RecordType::PTR)]),
-        ]
-    } else {
-        vec![update(Vec::new())]
-    };
-    try_in_order(attempts, server).await
+    let if_unused = update(vec![bare(reverse, DNSClass::NONE, RecordType::PTR)]);
+    if job.is_unconfirmed {
+        let if_same = update(vec![exact(reverse, DNSClass::IN, pointer)]);
+        return try_in_order(vec![if_same, if_unused], server).await;
+    }
+    if matches!(
+        job.conflict_resolution,
+        ConflictResolution::NoCheckWithDhcid | ConflictResolution::NoCheckWithoutDhcid
+    ) {
+        return try_in_order(vec![update(Vec::new())], server).await;
+    }
+
+    // Kea marks its PTR records with a DHCID.
+    let if_marked = update(vec![bare(reverse, DNSClass::ANY, DHCID)]);
+    let verdict = try_in_order(vec![if_unused, if_marked], server).await?;
+    if verdict != Verdict::Taken {
+        return Ok(verdict);
+    }
+
+    let mut unchanged = Vec::new();
+    for data in server.lookup(reverse, RecordType::PTR).await? {
+        if !matches!(&data, RData::PTR(PTR(target)) if job.is_client_name(&fqdn(target))) {
+            return Ok(Verdict::Taken);
+        }
+        unchanged.push(exact(reverse, DNSClass::IN, data));
+    }
+
+    // The server may refuse queries. The record is this lease's own if the update is a repetition.
+    if unchanged.is_empty() {
+        unchanged.push(exact(reverse, DNSClass::IN, pointer));
+    }
+    try_in_order(vec![update(unchanged)], server).await
 }
 
-/// Removes a PTR record if it points to `name`.
+/// Removes the PTR record that points to `name`.
 pub(super) async fn remove_pointer<S: Server>(
     reverse: &Name,
     name: Name,
     server: &mut S,
 ) -> Result<Verdict, S::Problem> {
-    let prerequisites = vec![exact(reverse, DNSClass::IN, RData::PTR(PTR(name)))];
-    let changes = vec![bare(reverse, DNSClass::ANY, RecordType::PTR)];
     let update = Update {
-        prerequisites,
-        changes,
+        prerequisites: Vec::new(),
+        changes: vec![exact(reverse, DNSClass::NONE, RData::PTR(PTR(name)))],
     };
     Ok(removed(server.send(update).await?))
 }
@@ -239,25 +267,29 @@ async fn add_addresses<S: Server>(
         return try_in_order(attempts, server).await;
     }
 
-    let if_ours = update(vec![is_ours], &[]);
     let attempts = match job.conflict_resolution {
         // Servers silently ignore an address that is added to an alias.
         ConflictResolution::NoCheckWithDhcid => {
-            vec![update(vec![none(RecordType::CNAME)], &new_owner)]
+            let always = update(vec![none(RecordType::CNAME)], &new_owner);
+            return try_in_order(vec![always], server).await;
         }
-        ConflictResolution::NoCheckWithoutDhcid => vec![update(vec![none(RecordType::CNAME)], &[])],
-        ConflictResolution::CheckExistsWithDhcid => {
-            vec![if_unused.clone(), update(vec![any(DHCID)], &new_owner)]
+        ConflictResolution::NoCheckWithoutDhcid => {
+            return try_in_order(vec![update(vec![none(RecordType::CNAME)], &[])], server).await;
         }
+        ConflictResolution::CheckExistsWithDhcid => vec![update(vec![any(DHCID)], &new_owner)],
         ConflictResolution::Unspecified if may_displace(job) => vec![
-            if_unused.clone(),
             update(vec![any(DHCID), none(RecordType::A)], &new_owner),
             // The DHCPv4 server needs its DHCID to maintain the A record.
             update(vec![any(DHCID)], &[]),
         ],
-        ConflictResolution::Unspecified => vec![if_unused.clone(), if_ours],
+        ConflictResolution::Unspecified => Vec::new(),
     };
-    let verdict = try_in_order(attempts, server).await?;
+
+    let mut verdict = try_in_order(vec![if_unused.clone()], server).await?;
+    if verdict == Verdict::Taken {
+        let if_ours = update_own_name(job, name, is_ours, server).await?;
+        verdict = try_in_order([vec![if_ours], attempts].concat(), server).await?;
+    }
     if verdict != Verdict::Taken {
         return Ok(verdict);
     }
@@ -286,6 +318,30 @@ async fn add_addresses<S: Server>(
     try_in_order(attempts, server).await
 }
 
+/// The update for a name that is already the client's. It keeps the addresses that an operator has added.
+async fn update_own_name<S: Server>(
+    job: &NameJob,
+    name: &Name,
+    is_ours: Record,
+    server: &mut S,
+) -> Result<Update, S::Problem> {
+    let mut changes = Vec::new();
+    for data in server.lookup(name, RecordType::AAAA).await? {
+        if matches!(&data, RData::AAAA(address) if job.is_former_address(address.0.to_bits())) {
+            changes.push(exact(name, DNSClass::NONE, data));
+        }
+    }
+
+    for address in &job.addresses {
+        let data = RData::AAAA(AAAA((*address).into()));
+        changes.push(Record::from_rdata(name.clone(), job.row.ttl_secs, data));
+    }
+    Ok(Update {
+        prerequisites: vec![is_ours],
+        changes,
+    })
+}
+
 /// Sends updates until the prerequisites of one are met.
 async fn try_in_order<S: Server>(
     updates: Vec<Update>,
@@ -304,83 +360,80 @@ async fn try_in_order<S: Server>(
     Ok(Verdict::Taken)
 }
 
-/// DN-09: removes the address, and then frees the name unless it has other addresses.
+/// DN-09: removes the address, and then frees the name unless it has other records.
 async fn remove_address<S: Server>(
     job: &NameJob,
     name: &Name,
     owner: RData,
     server: &mut S,
 ) -> Result<Verdict, S::Problem> {
-    // As in Kea, only the default mode frees the whole name (RFC 4703 §5.5). In the others, it may be shared.
-    let (prerequisites, rest) = match job.conflict_resolution {
-        ConflictResolution::NoCheckWithoutDhcid => (Vec::new(), None),
-        ConflictResolution::NoCheckWithDhcid => (Vec::new(), Some(DHCID)),
-        ConflictResolution::CheckExistsWithDhcid => {
-            (vec![bare(name, DNSClass::ANY, DHCID)], Some(DHCID))
+    let prerequisites = match job.conflict_resolution {
+        ConflictResolution::NoCheckWithoutDhcid => {
+            let update = address_removal(name, job.address, Vec::new());
+            return Ok(removed(server.send(update).await?));
         }
-        ConflictResolution::Unspecified if may_displace(job) => (
-            vec![bare(name, DNSClass::ANY, DHCID)],
-            Some(RecordType::ANY),
-        ),
-        ConflictResolution::Unspecified => (
-            vec![exact(name, DNSClass::IN, owner)],
-            Some(RecordType::ANY),
-        ),
+        ConflictResolution::NoCheckWithDhcid => Vec::new(),
+        _ if may_displace(job) => vec![bare(name, DNSClass::ANY, DHCID)],
+        _ => vec![exact(name, DNSClass::IN, owner.clone())],
     };
-    remove_records(name, job.address, prerequisites, rest, server).await
+    remove_records(name, job.address, prerequisites, owner, server).await
 }
 
-/// Removes an address that has no lease, and the DHCID with the name's last address. Other records are kept.
+/// Removes an address that has no lease, and then frees the name unless it has other records.
 pub(super) async fn remove_stray<S: Server>(
     name: &Name,
     address: u128,
     owner: RData,
     server: &mut S,
 ) -> Result<Verdict, S::Problem> {
-    remove_records(
-        name,
-        address,
-        vec![exact(name, DNSClass::IN, owner)],
-        Some(DHCID),
-        server,
-    )
-    .await
+    let prerequisites = vec![exact(name, DNSClass::IN, owner.clone())];
+    remove_records(name, address, prerequisites, owner, server).await
 }
 
-/// Removes an address, and the records of type `rest` if it was the last one.
+fn address_removal(name: &Name, address: u128, prerequisites: Vec<Record>) -> Update {
+    let data = RData::AAAA(AAAA(address.into()));
+    Update {
+        prerequisites,
+        changes: vec![exact(name, DNSClass::NONE, data)],
+    }
+}
+
+/// Removes an address, and the DHCID if it was the last one. Unlike in RFC 4703 §5.5, an operator's records stay.
 async fn remove_records<S: Server>(
     name: &Name,
     address: u128,
-    mut prerequisites: Vec<Record>,
-    rest: Option<RecordType>,
+    prerequisites: Vec<Record>,
+    owner: RData,
     server: &mut S,
 ) -> Result<Verdict, S::Problem> {
-    let changes = vec![exact(
-        name,
-        DNSClass::NONE,
-        RData::AAAA(AAAA(address.into())),
-    )];
-    let code = server
-        .send(Update {
-            prerequisites: prerequisites.clone(),
-            changes,
-        })
-        .await?;
-    if code != ResponseCode::NoError {
-        return Ok(removed(code));
+    let is_checked = !prerequisites.is_empty();
+    let none = |kind| bare(name, DNSClass::NONE, kind);
+    let has_no_address = [none(RecordType::A), none(RecordType::AAAA)];
+    let mut steps = vec![
+        address_removal(name, address, prerequisites.clone()),
+        Update {
+            prerequisites: [&prerequisites[..], &has_no_address].concat(),
+            changes: vec![bare(name, DNSClass::ANY, DHCID)],
+        },
+    ];
+
+    // Without its DHCID, the client could not return to a name that still has other records. No prerequisite can
+    // test for those while the DHCID exists.
+    if is_checked {
+        let is_in_use = bare(name, DNSClass::ANY, RecordType::ANY);
+        steps.push(Update {
+            prerequisites: [&[is_in_use, none(DHCID)][..], &has_no_address].concat(),
+            changes: vec![Record::from_rdata(name.clone(), TTL_SECS.0, owner)],
+        });
     }
 
-    let Some(rest) = rest else {
-        return Ok(Verdict::Done);
-    };
-    prerequisites
-        .extend([RecordType::A, RecordType::AAAA].map(|kind| bare(name, DNSClass::NONE, kind)));
-    let changes = vec![bare(name, DNSClass::ANY, rest)];
-    let update = Update {
-        prerequisites,
-        changes,
-    };
-    Ok(removed(server.send(update).await?))
+    for step in steps {
+        let code = server.send(step).await?;
+        if code != ResponseCode::NoError {
+            return Ok(removed(code));
+        }
+    }
+    Ok(Verdict::Done)
 }
 
 /// If a prerequisite of a removal fails, there is nothing of this lease to remove.

@@ -32,6 +32,7 @@ pub const PACKAGES: &[(&str, &str)] = &[
     ("kea-dhcp-ddns", "kea-dhcp-ddns-server"),
     ("named", "bind9"),
     ("dig", "bind9-dnsutils"),
+    ("nsupdate", "bind9-dnsutils"),
     ("knotd", "knot"),
     ("pdns_server", "pdns-backend-sqlite3"),
     ("pdnsutil", "pdns-server"),

@@ -3,7 +3,7 @@
 use std::net::{IpAddr, SocketAddr};
 
 use leasehold_model::network::keys::Notation;
-use leasehold_model::network::names::reverse_name;
+use leasehold_model::network::names::{reverse_name, ttl_bounds_secs};
 use leasehold_proto::time::Lifetime;
 use leasehold_proto::v1::{self, ConflictResolution, NameUpdates};
 use serde::Serialize;
@@ -41,67 +41,79 @@ fn read_keyword(
     table: &mut Table<'_>,
     key: &'static str,
     choices: [(&str, impl Into<i32> + Copy); 4],
-) -> i32 {
+) -> Option<i32> {
     let parsed = table.parsed(key, |text| {
         let [a, b, c, d] = choices.map(|(keyword, _)| keyword);
         let found = choices.into_iter().find(|(keyword, _)| *keyword == text);
         found.ok_or_else(|| format!("invalid value `{text}`: expected {a}, {b}, {c} or {d}"))
     });
-    parsed.map_or(0, |choice| choice.value.1.into())
+    parsed.map(|choice| choice.value.1.into())
 }
 
-/// Reads a `names` table. Even an empty one has an effect: clients are sent their names.
-pub(super) fn read_names(table: Option<Table<'_>>, locations: &mut Locations) -> Option<v1::Names> {
+/// Reads a `names` table, whose absent keys are inherited. Even an empty one has an effect: clients are sent their
+/// names.
+pub(super) fn read_names(
+    table: Option<Table<'_>>,
+    inherited: Option<&v1::Names>,
+    locations: &mut Locations,
+) -> Option<v1::Names> {
     let mut table = table?;
     locations.add("names.", &table);
+    let inherited = inherited.cloned().unwrap_or_default();
 
-    let mut string = |key| table.string(key).map(|text| text.value).unwrap_or_default();
-    let domain = string("domain");
-    let prefix = string("prefix");
-    let rule = string("rule");
-    let replace = table.bool("replace").is_some_and(|flag| flag.value);
-    let unasked = table.bool("unasked").is_some_and(|flag| flag.value);
-    let update = read_keyword(&mut table, "update", UPDATES);
+    let mut string = |key| table.string(key).map(|text| text.value);
+    let domain = string("domain").unwrap_or(inherited.domain);
+    let prefix = string("prefix").unwrap_or(inherited.prefix);
+    let rule = string("rule").unwrap_or(inherited.rule);
+    let replace = table.bool("replace").map(|flag| flag.value);
+    let unasked = table.bool("unasked").map(|flag| flag.value);
+    let update = read_keyword(&mut table, "update", UPDATES).unwrap_or(inherited.update);
     let conflict_resolution = read_keyword(&mut table, "conflict_resolution", CONFLICT_RESOLUTIONS);
-    let forbidden = table
-        .list("forbidden", |text| Ok(text.to_owned()))
-        .into_iter()
-        .map(|label| label.value)
-        .collect();
-    let ttl_min_secs = value(&mut table, "ttl_min", Notation::Seconds(1)).map_or(0, narrow);
-    let ttl_max_secs = value(&mut table, "ttl_max", Notation::Seconds(1)).map_or(0, narrow);
+
+    let has_forbidden = table.has("forbidden");
+    let labels = table.list("forbidden", |text| Ok(text.to_owned()));
+    let forbidden = if has_forbidden {
+        labels.into_iter().map(|label| label.value).collect()
+    } else {
+        inherited.forbidden
+    };
+
+    let ttl_min_secs = value(&mut table, "ttl_min", Notation::Seconds(1)).map(narrow);
+    let ttl_max_secs = value(&mut table, "ttl_max", Notation::Seconds(1)).map(narrow);
     table.finish();
 
+    // `unasked` requires updates, which a link may turn off.
+    let has_updates = update != i32::from(NameUpdates::Unspecified);
     Some(v1::Names {
         domain,
         prefix,
-        replace,
+        replace: replace.unwrap_or(inherited.replace),
         update,
         rule,
-        unasked,
+        unasked: unasked.unwrap_or(inherited.unasked && has_updates),
         forbidden,
-        ttl_min_secs,
-        ttl_max_secs,
-        conflict_resolution,
+        ttl_min_secs: ttl_min_secs.unwrap_or(inherited.ttl_min_secs),
+        ttl_max_secs: ttl_max_secs.unwrap_or(inherited.ttl_max_secs),
+        conflict_resolution: conflict_resolution.unwrap_or(inherited.conflict_resolution),
     })
 }
 
-/// The serialized form of a `names` table.
+/// The serialized form of a `names` table. A default is written only where the table would inherit another value.
 #[derive(Serialize)]
 pub(super) struct NamesText {
-    #[serde(skip_serializing_if = "String::is_empty")]
-    domain: String,
-    #[serde(skip_serializing_if = "String::is_empty")]
-    prefix: String,
-    #[serde(skip_serializing_if = "String::is_empty")]
-    rule: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    domain: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    prefix: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    rule: Option<String>,
     replace: bool,
     unasked: bool,
     update: &'static str,
     #[serde(skip_serializing_if = "Option::is_none")]
     conflict_resolution: Option<&'static str>,
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    forbidden: Vec<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    forbidden: Option<Vec<String>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     ttl_min: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -109,44 +121,37 @@ pub(super) struct NamesText {
 }
 
 impl NamesText {
-    pub(super) fn new(names: v1::Names) -> Self {
-        let (update, _) = UPDATES
-            .into_iter()
-            .find(|(_, update)| *update == names.update())
-            .unwrap_or(UPDATES[0]);
-
-        // The default, which comes first, is not written.
-        let conflict_resolution = CONFLICT_RESOLUTIONS[1..]
-            .iter()
-            .find_map(|(keyword, mode)| (*mode == names.conflict_resolution()).then_some(*keyword));
-
-        let v1::Names {
-            domain,
-            prefix,
-            replace,
-            rule,
-            unasked,
-            forbidden,
-            ttl_min_secs,
-            ttl_max_secs,
-            ..
-        } = names;
-        let [ttl_min, ttl_max] = [ttl_min_secs, ttl_max_secs]
-            .map(|secs| (secs > 0).then(|| lifetime_text(Lifetime::from_wire(secs))));
+    pub(super) fn new(names: &v1::Names, inherited: Option<&v1::Names>) -> Self {
+        let inherited = inherited.cloned().unwrap_or_default();
+        let (min_secs, max_secs) = ttl_bounds_secs(names);
+        let ttl = |secs| lifetime_text(Lifetime::from_wire(secs));
 
         Self {
-            domain,
-            prefix,
-            rule,
-            replace,
-            unasked,
-            update,
-            conflict_resolution,
-            forbidden,
-            ttl_min,
-            ttl_max,
+            domain: unless_default(&names.domain, &inherited.domain),
+            prefix: unless_default(&names.prefix, &inherited.prefix),
+            rule: unless_default(&names.rule, &inherited.rule),
+            replace: names.replace,
+            unasked: names.unasked,
+            update: keyword(UPDATES, names.update()),
+            conflict_resolution: unless_default(
+                &names.conflict_resolution(),
+                &inherited.conflict_resolution(),
+            )
+            .map(|mode| keyword(CONFLICT_RESOLUTIONS, mode)),
+            forbidden: unless_default(&names.forbidden, &inherited.forbidden),
+            ttl_min: (names.ttl_min_secs > 0 || inherited.ttl_min_secs > 0).then(|| ttl(min_secs)),
+            ttl_max: (names.ttl_max_secs > 0 || inherited.ttl_max_secs > 0).then(|| ttl(max_secs)),
         }
     }
+}
+
+fn unless_default<T: Clone + Default + PartialEq>(own: &T, inherited: &T) -> Option<T> {
+    (*own != T::default() || *inherited != T::default()).then(|| own.clone())
+}
+
+fn keyword<T: Copy + PartialEq>(choices: [(&'static str, T); 4], value: T) -> &'static str {
+    let found = choices.into_iter().find(|(_, choice)| *choice == value);
+    found.unwrap_or(choices[0]).0
 }
 
 impl NetworkReader {

@@ -187,7 +187,7 @@ impl NetworkReader {
         }
         self.wire.limits = read_table(root.table("limits"), LIMITS);
         self.wire.lifetimes = read_lifetimes(root.table("lifetimes"), &mut self.global);
-        self.wire.names = dns::read_names(root.table("names"), &mut self.global);
+        self.wire.names = dns::read_names(root.table("names"), None, &mut self.global);
         for table in root.tables("zone") {
             self.read_zone(table);
         }

@@ -62,7 +62,11 @@ impl NetworkReader {
         link.options = self.read_options(table.table("options"), &mut locations);
         link.limits = read_table(table.table("limits"), LIMITS);
         link.lifetimes = read_lifetimes(table.table("lifetimes"), &mut locations);
-        link.names = read_names(table.table("names"), &mut locations);
+        link.names = read_names(
+            table.table("names"),
+            self.wire.names.as_ref(),
+            &mut locations,
+        );
 
         if let Some(index) = table.parsed("relationship", |name| self.relationship_index(name)) {
             self.link_relationships

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use leasehold_model::network::names::is_within;
+use leasehold_model::network::names::{TTL_SECS, is_within};
 
-use super::draft::Table;
+use super::draft::{Table, lifetime};
 use super::report::HasVerdict;
 
 pub(super) const DISABLED: &str = "DNS updates are disabled";
@@ -51,6 +51,34 @@ pub(super) fn zone(
         table.set("key", normalise(key));
     }
     Some(table)
+}
+
+/// Keeps each `[link.names]`, which holds all of its link's settings, from inheriting others from `[names]`.
+pub(super) fn prevent_inheritance(tables: &mut [Table]) {
+    let defaults: [(&str, toml::Value); 8] = [
+        ("domain", "".into()),
+        ("rule", "".into()),
+        ("replace", false.into()),
+        ("unasked", false.into()),
+        ("update", "never".into()),
+        ("conflict_resolution", "check-with-dhcid".into()),
+        ("ttl_min", lifetime(TTL_SECS.0).into()),
+        ("ttl_max", lifetime(TTL_SECS.1).into()),
+    ];
+    let global = tables.iter().find(|table| table.kind() == "names");
+    let mut inherited = Vec::from(defaults);
+    inherited.retain(|(key, _)| global.is_some_and(|global| global.has(key)));
+
+    for table in tables
+        .iter_mut()
+        .filter(|table| table.kind() == "link.names")
+    {
+        for (key, default) in &inherited {
+            if !table.has(key) {
+                table.set(key, default.clone());
+            }
+        }
+    }
 }
 
 /// The entries of the key file, by name. Not `Debug`, because they contain secrets.

@@ -103,6 +103,10 @@ impl Table {
         self.set(key, all);
     }
 
+    pub(super) fn has(&self, key: &str) -> bool {
+        self.keys.iter().any(|(known, ..)| *known == key)
+    }
+
     pub(super) fn remove(&mut self, key: &str) -> Option<toml::Value> {
         let (_, value, comments) = self
             .keys

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use leasehold_model::options::format_bytes;
 use leasehold_proto::types::{Duid, FrontendId};
 
-use super::dns::Keys;
+use super::dns::{Keys, prevent_inheritance};
 use super::draft::{Origins, Table};
 use super::repair::repair;
 use super::report::Report;
@@ -100,6 +100,8 @@ pub(super) fn render(
                 .to_owned(),
         );
     }
+
+    prevent_inheritance(&mut tables);
 
     let is_for_csv =
         |table: &mut Table| settings.hosts.is_some() && table.is_host() && !table.is_commented_out;

@@ -54,22 +54,22 @@ impl Names {
                 .any(|other| other.eq_ignore_ascii_case(label))
     }
 
-    /// The TTL bounds. A default is adjusted if it conflicts with a configured bound.
-    #[must_use]
-    pub(crate) fn ttl_bounds_secs(&self) -> (u32, u32) {
-        match (self.config.ttl_min_secs, self.config.ttl_max_secs) {
-            (0, 0) => TTL_SECS,
-            (0, max) => (TTL_SECS.0.min(max), max),
-            (min, 0) => (min, TTL_SECS.1.max(min)),
-            both => both,
-        }
-    }
-
     /// The TTL of the records of a lease (DN-12).
     #[must_use]
     pub fn ttl_secs(&self, valid: Lifetime) -> u32 {
-        let (min, max) = self.ttl_bounds_secs();
+        let (min, max) = ttl_bounds_secs(&self.config);
         (valid.to_wire() / 3).max(min).min(max)
+    }
+}
+
+/// The TTL bounds. A default is adjusted if it conflicts with a configured bound.
+#[must_use]
+pub fn ttl_bounds_secs(names: &v1::Names) -> (u32, u32) {
+    match (names.ttl_min_secs, names.ttl_max_secs) {
+        (0, 0) => TTL_SECS,
+        (0, max) => (TTL_SECS.0.min(max), max),
+        (min, 0) => (min, TTL_SECS.1.max(min)),
+        both => both,
     }
 }
 

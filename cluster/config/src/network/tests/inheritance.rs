@@ -1,4 +1,4 @@
-//! Switching off inherited options.
+//! Inherited options and name settings, and switching them off.
 
 use super::*;
 
@@ -73,4 +73,39 @@ fn only_configurable_options_can_be_unset() {
     }
     assert!(errors(&format!("options.dns_servers = []\n{MINIMAL}")).contains("is empty"));
     read(&with("flag = true").replace("flag", "unset"));
+}
+
+/// A network with these name settings on its link.
+fn with_names(link: &str) -> String {
+    let rest = MINIMAL.replace("[[pool]]", &format!("names = {{ {link} }}\n[[pool]]"));
+    format!(
+        "zone = [{{ name = 'lab', servers = ['::1'] }}]\n\
+         names = {{ domain = 'dyn.lab', update = 'both', unasked = true, forbidden = ['www'], ttl_max = '1h', \
+         conflict_resolution = 'check-exists-with-dhcid' }}\n{rest}"
+    )
+}
+
+#[test]
+fn a_link_inherits_the_name_settings_that_it_omits() {
+    let wire = read(&with_names("prefix = 'guest'")).to_wire();
+    let expected = v1::Names {
+        prefix: "guest".into(),
+        ..wire.names.unwrap()
+    };
+    assert_eq!(wire.links[0].names, Some(expected));
+}
+
+#[test]
+fn name_settings_that_a_link_switches_off_stay_off_when_printed() {
+    let link =
+        "domain = '', update = 'never', forbidden = [], conflict_resolution = 'check-with-dhcid'";
+    let expected = v1::Names {
+        ttl_max_secs: 3600,
+        ..v1::Names::default()
+    };
+
+    let wire = read(&with_names(link)).to_wire();
+    assert_eq!(wire.links[0].names.as_ref(), Some(&expected));
+    let printed = network_toml(&read(&with_names(link)).network).unwrap();
+    assert_eq!(read(&printed).to_wire().links[0].names, Some(expected));
 }

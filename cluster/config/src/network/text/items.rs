@@ -1,9 +1,9 @@
 //! The serialized forms of classes, hosts, links, pools and relationships.
 
-use leasehold_model::network::Link;
 use leasehold_model::network::keys::{
     AUTO, CLASS, LIFETIMES, LIMITS, LINK, Notation, POOL, RELATIONSHIP,
 };
+use leasehold_model::network::{Link, Network};
 use leasehold_model::options::{Dictionary, format_bytes};
 use leasehold_model::pool::Pool;
 use leasehold_proto::types::IaKind;
@@ -168,7 +168,12 @@ pub(super) struct LinkText {
 }
 
 impl LinkText {
-    pub(super) fn new(dictionary: &Dictionary, link: &Link, mut wire: v1::Link) -> Self {
+    pub(super) fn new(
+        dictionary: &Dictionary,
+        network: &Network,
+        link: &Link,
+        mut wire: v1::Link,
+    ) -> Self {
         let values = KeyValues::new(LINK, &mut wire);
         let mut selectors = wire.selectors;
 
@@ -204,7 +209,9 @@ impl LinkText {
             options: OptionsText::new(dictionary, wire.options.as_ref()),
             limits: KeyValues::sorted(LIMITS, &mut wire.limits.unwrap_or_default()),
             lifetimes: KeyValues::sorted(LIFETIMES, &mut wire.lifetimes.unwrap_or_default()),
-            names: wire.names.map(NamesText::new),
+            names: wire
+                .names
+                .map(|names| NamesText::new(&names, network.to_wire().names.as_ref())),
             select: selectors.into_iter().map(select).collect(),
         }
     }

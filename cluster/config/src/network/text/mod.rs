@@ -111,7 +111,7 @@ fn text(network: &Network) -> NetworkText {
         },
         limits: KeyValues::sorted(LIMITS, &mut wire.limits.unwrap_or_default()),
         lifetimes: KeyValues::sorted(LIFETIMES, &mut wire.lifetimes.unwrap_or_default()),
-        names: wire.names.map(NamesText::new),
+        names: wire.names.as_ref().map(|names| NamesText::new(names, None)),
         zone: wire.zones,
         option: wire.definitions,
         options: OptionsText::new(&dictionary, wire.options.as_ref()),
@@ -126,7 +126,7 @@ fn text(network: &Network) -> NetworkText {
             .map(|wire| host(&dictionary, wire))
             .collect(),
         link: links
-            .map(|(link, wire)| LinkText::new(&dictionary, link, wire))
+            .map(|(link, wire)| LinkText::new(&dictionary, network, link, wire))
             .collect(),
         pool: pools
             .map(|(pool, wire)| PoolText::new(&dictionary, pool, wire))

@@ -92,6 +92,15 @@ impl Updates {
             }
         };
 
+        if text("ddns-qualifying-suffix").is_none_or(str::is_empty)
+            && let Some(node) = connection.and_then(|node| node.get("enable-updates"))
+        {
+            node.mark_changed(
+                "where there is no `ddns-qualifying-suffix`, the names that clients send get no DNS records; set \
+                 `domain`",
+            );
+        }
+
         let mut keys = vec![("update", update.into())];
         if matches!(
             text("ddns-replace-client-name"),

@@ -51,8 +51,7 @@ impl<'k> NameSettings<'k> {
         let domain = suffix.and_then(|(suffix, node)| {
             node.mark_changed(
                 "unlike in Kea, the suffix is also appended to a fully qualified name with a single \
-                 label, and replaces any other domain in a client's name if the server updates its \
-                 AAAA record",
+                 label, and replaces any other domain in a client's name if the server updates the DNS",
             );
             if suffix.contains(char::is_uppercase) {
                 node.mark_changed(

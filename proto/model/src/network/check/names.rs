@@ -5,7 +5,7 @@ use crate::expression::ValueExpression;
 use crate::host::Host;
 use crate::network::error::{Item, NetworkError};
 use crate::network::model::{Link, Network};
-use crate::network::names::{NAME_LEN_MAX, Names, check_hostname};
+use crate::network::names::{NAME_LEN_MAX, Names, check_hostname, ttl_bounds_secs};
 use crate::options::encode_name;
 use leasehold_proto::v1;
 use std::collections::BTreeSet;
@@ -60,7 +60,7 @@ pub(super) fn check_names(
         config: config.clone(),
         rule: rule(c, item, &config.rule, wire),
     };
-    let (min, max) = names.ttl_bounds_secs();
+    let (min, max) = ttl_bounds_secs(config);
     if min > max || max > TTL_SECS_MAX {
         c.fail(
             item,
@@ -145,7 +145,7 @@ pub(super) fn warnings(network: &Network) -> Vec<NetworkError> {
     for (item, names) in names_sections(&network.wire) {
         if let Some(names) = names
             && names.update() != v1::NameUpdates::Unspecified
-            && let Some(message) = outside_zones(network, &names.domain)
+            && let Some(message) = domain_problem(network, &names.domain)
         {
             warnings.push(warning(item, "names.domain", message));
         }
@@ -157,6 +157,13 @@ pub(super) fn warnings(network: &Network) -> Vec<NetworkError> {
         hosts.filter_map(|(i, host)| Some(warning(Item::Host(i), "hostname", check(host)?)));
     warnings.extend(hosts.take(HOSTS_SHOWN));
     warnings
+}
+
+fn domain_problem(network: &Network, domain: &str) -> Option<String> {
+    if domain.is_empty() {
+        return Some("is not set, so the names that clients send get no DNS records".to_owned());
+    }
+    outside_zones(network, domain)
 }
 
 fn outside_zones(network: &Network, name: &str) -> Option<String> {

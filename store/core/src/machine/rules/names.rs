@@ -14,7 +14,7 @@ use crate::machine::tables::{
 };
 use leasehold_model::host::HostEvent;
 use leasehold_model::network::Network;
-use leasehold_model::network::names::FLAG_S;
+use leasehold_model::network::names::{FLAG_S, is_within};
 use leasehold_model::session::StoreEvent;
 use leasehold_proto::convert;
 use leasehold_proto::lease::Lease;
@@ -35,7 +35,7 @@ const WAITING_MAX: u64 = 1 << 20;
 const ROWS_PER_NAME_MAX: usize = 256;
 
 /// A pending DNS update.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq)]
 pub struct NameJob {
     pub address: u128,
     pub row: NameRow,
@@ -46,9 +46,29 @@ pub struct NameJob {
     pub conflict_resolution: ConflictResolution,
     /// The lease is from a backup, so existing records may be newer and must not be replaced.
     pub is_unconfirmed: bool,
+    /// The name is a host's, or this client wants only a PTR record for a name that another client has.
+    pub is_denied: bool,
+    pub network: Option<Arc<Network>>,
 }
 
 impl NameJob {
+    /// Whether an AAAA record of the client's name is from an earlier lease. An operator's are outside the pools.
+    #[must_use]
+    pub fn is_former_address(&self, address: u128) -> bool {
+        let mut pools = self.network.iter().flat_map(|network| &network.pools);
+        !self.addresses.contains(&address)
+            && pools.any(|pool| pool.geometry.slot_of(Prefix::address(address)).is_some())
+    }
+
+    /// Whether a PTR record that points to this name may be from an earlier lease of the address.
+    #[must_use]
+    pub fn is_client_name(&self, fqdn: &str) -> bool {
+        let network = self.network.as_ref();
+        let link = network.and_then(|network| network.link(LinkId(self.row.link)));
+        let domain = link.and_then(|link| link.names.as_ref()?.domain());
+        fqdn == self.row.fqdn || domain.is_some_and(|domain| is_within(fqdn, &domain))
+    }
+
     /// The name of the update, and whether its record is to be removed.
     #[must_use]
     pub fn subject(&self) -> (&str, bool) {
@@ -392,6 +412,15 @@ impl NameWriter<'_> {
             return;
         };
 
+        // No PTR record was added for a name that is taken, so one that exists is somebody else's.
+        let is_taken = |update: &ZoneUpdate| update.state() == UpdateState::Taken;
+        if removing
+            && self.cluster.format.spares_taken_names()
+            && row.forward.as_ref().is_some_and(is_taken)
+        {
+            row.reverse.take_if(|update| update.old_fqdn.is_empty());
+        }
+
         for update in row.forward.iter_mut().chain(&mut row.reverse) {
             update.set_state(UpdateState::Waiting);
             update.problem.clear();
@@ -552,7 +581,16 @@ pub(crate) fn name_job(
         .map(v1::Names::conflict_resolution)
         .unwrap_or_default();
 
+    let is_of_other = |(_, other): (u128, &NameRow)| {
+        let forward = other.forward.as_ref();
+        other.duid != row.duid && forward.is_some_and(|update| update.state() == UpdateState::Done)
+    };
+    let mut namesakes = dns.named(&row.fqdn).take(ROWS_PER_NAME_MAX);
+    let points_to_other = row.forward.is_none() && namesakes.any(is_of_other);
+
     Some(NameJob {
+        is_denied: is_denied(row) || points_to_other,
+        network: cluster.network.clone(),
         address,
         row: row.clone(),
         is_reverse,

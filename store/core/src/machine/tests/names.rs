@@ -296,6 +296,38 @@ fn a_taken_name_gets_no_ptr_and_goes_to_the_client_that_waits_for_it() {
 }
 
 #[test]
+fn no_ptr_is_removed_for_a_name_that_was_taken() {
+    let (mut fx, a) = serving();
+    fx.assign_name(a, 0x10, 1, "pc");
+    fx.answer(FORWARD, Taken);
+    fx.release(a, 0x10, 1);
+    assert_eq!(fx.updates(), ["-AAAA pc.lab 10"]);
+    assert_eq!(fx.machine.name_counts(), Default::default());
+}
+
+#[test]
+fn a_ptr_record_is_denied_for_the_name_of_another_client() {
+    let (mut fx, a) = serving();
+    fx.assign_name(a, 0x10, 1, "pc");
+    fx.updates();
+
+    for (at, fqdn, is_denied) in [(0x11, "pc.lab", true), (0x12, "own.lab", false)] {
+        let name = v1::NameState {
+            fqdn: fqdn.into(),
+            flags: 0,
+            dns_state: v1::NameState::FROM_CLIENT,
+        };
+        let update = LeaseUpdate {
+            extra: Some(LeaseExtra::new(None, false, Some(&name))),
+            ..fx.update(UpdateKind::Promise, address(at), u8::try_from(at).unwrap())
+        };
+        fx.report(a, update).unwrap();
+        let job = fx.machine.name_job(REVERSE, address(at).bits()).unwrap();
+        assert_eq!(job.is_denied, is_denied);
+    }
+}
+
+#[test]
 fn refused_update_can_be_retried_or_abandoned() {
     let (mut fx, a) = serving();
     let retry = |forget| {

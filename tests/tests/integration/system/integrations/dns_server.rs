@@ -198,6 +198,21 @@ impl<'lab> DnsServer<'lab> {
         Ok(())
     }
 
+    /// Adds records such as `pc.dyn.example TXT note`, as an operator would.
+    pub(crate) fn add(&self, records: &[String]) -> Result<()> {
+        let mut script = "server fd00:5::c\nttl 600\n".to_owned();
+        for record in records {
+            script += &format!("update add {record}\nsend\n");
+        }
+        let script = file(self.lab, "nsupdate.txt", &script)?;
+        let argv = command(
+            self.lab,
+            "nsupdate",
+            &format!("-v -k $LAB/dns.keys {script}"),
+        )?;
+        self.lab.run(Node::Core, &argv).map(drop)
+    }
+
     /// Sends a control command to BIND.
     pub(crate) fn rndc(&self, action: &str) -> Result<()> {
         let named = debian::program("named")?.path().to_owned();

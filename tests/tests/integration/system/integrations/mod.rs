@@ -4,6 +4,7 @@ mod clients;
 mod dns_server;
 mod dual_stack;
 mod leasequery;
+mod manual_records;
 mod name_conflicts;
 mod names;
 mod restored_names;

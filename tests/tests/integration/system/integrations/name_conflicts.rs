@@ -252,7 +252,7 @@ fn records_under_kea(mode: &str) -> Result<Vec<String>> {
 
 #[test]
 #[ignore = "suite: interop"]
-fn every_mode_leaves_the_same_records_as_kea_3() -> Result<()> {
+fn every_mode_leaves_the_records_that_kea_3_does() -> Result<()> {
     for mode in [
         "check-with-dhcid",
         "check-exists-with-dhcid",
@@ -264,6 +264,15 @@ fn every_mode_leaves_the_same_records_as_kea_3() -> Result<()> {
         if mode == "no-check-with-dhcid" {
             // Kea also removes the DHCID that still guards the A record of `pc1`.
             expected[1] = expected[1].replace("|A|", "|A DHCID|");
+        } else if mode.starts_with("check") {
+            // Kea deletes the TXT records of the names that it frees, or the DHCID that lets their clients return.
+            let added = expected[0].split('|');
+            let removed = expected[1].split('|');
+            let kept = added.zip(removed).map(|(added, removed)| {
+                let has_text = added.starts_with('#') && added.ends_with("DHCID TXT");
+                if has_text { "DHCID TXT" } else { removed }
+            });
+            expected[1] = Vec::from_iter(kept).join("|");
         }
 
         in_lab(mode, |lab| {

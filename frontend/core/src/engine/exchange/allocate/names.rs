@@ -85,11 +85,12 @@ pub(crate) fn choose(cx: &Context<'_, '_>, plan: &Plan, by_rule: Option<&[u8]>) 
     let mut flags = updates_for(names, requested);
 
     let address = first_address(plan);
+    let mut is_unchecked = false;
     let candidate = match (from_host, names) {
         (Some(name), _) => parse_reserved(name),
         (None, Some(names)) => {
             // A rule's result can come from the message, so it gets the same checks as the client's own name.
-            let check = |candidate: Option<Candidate>| restrict(names, candidate?, flags == FLAG_S);
+            let check = |candidate: Option<Candidate>| restrict(names, candidate?, flags != FLAG_N);
             let from_rule = by_rule.and_then(|value| {
                 check(sanitise(
                     value.split(|byte| *byte == b'.'),
@@ -97,7 +98,12 @@ pub(crate) fn choose(cx: &Context<'_, '_>, plan: &Plan, by_rule: Option<&[u8]>) 
                 ))
             });
             let from_client = || match sent {
-                Some((_, name)) if !names.config.replace => check(parse_name(name)),
+                Some((_, name)) if !names.config.replace => {
+                    let own = check(parse_name(name))?;
+                    // Without a domain, only the operator's names may enter the DNS.
+                    is_unchecked = names.domain().is_none();
+                    Some(own)
+                }
                 _ => None,
             };
             from_rule
@@ -114,7 +120,7 @@ pub(crate) fn choose(cx: &Context<'_, '_>, plan: &Plan, by_rule: Option<&[u8]>) 
     // zone. Without S or N, the server updates only the PTR record.
     if flags != FLAG_N {
         let network = cx.topology.network();
-        let address = if is_qualified { address } else { None };
+        let address = address.filter(|_| is_qualified && !is_unchecked);
         let has_forward =
             flags == FLAG_S && address.is_some() && network.forward_zone(&text).is_some();
         let has_reverse =
@@ -151,8 +157,8 @@ fn updates_for(names: Option<&Names>, requested: u8) -> u8 {
     }
 }
 
-/// Restricts a client-supplied name. The server adds no AAAA record outside the link's domain.
-fn restrict(names: &Names, candidate: Candidate, adds_address: bool) -> Option<Candidate> {
+/// Restricts a client-supplied name. The server adds no record for a name outside the link's domain.
+fn restrict(names: &Names, candidate: Candidate, adds_records: bool) -> Option<Candidate> {
     let Candidate { text, is_qualified } = candidate;
     let first = text
         .split('.')
@@ -161,7 +167,7 @@ fn restrict(names: &Names, candidate: Candidate, adds_address: bool) -> Option<C
 
     let is_foreign =
         |domain: String| is_qualified && (text == domain || !is_within(&text, &domain));
-    if adds_address && names.domain().is_some_and(is_foreign) {
+    if adds_records && names.domain().is_some_and(is_foreign) {
         return Some(Candidate {
             text: first.to_owned(),
             is_qualified: false,

@@ -183,14 +183,22 @@ fn fqdn_is_returned_only_if_requested() {
 }
 
 #[test]
-fn a_client_gets_no_address_record_outside_the_domain() {
-    for (flags, expected) in [(1, "www.lab"), (0, "www.org")] {
-        let mut fx = with_dns_updates(NameUpdates::AsAsked, |_, _| {});
+fn a_client_gets_no_record_outside_the_domain() {
+    for (domain, flags, expected) in [
+        ("lab", 1, ("www.lab", 1)),
+        ("lab", 0, ("www.lab", 0)),
+        ("lab", 4, ("www.org", 4)),
+        ("", 1, ("www.org", 6)),
+        ("", 0, ("www.org", 4)),
+    ] {
+        let mut fx = with_dns_updates(NameUpdates::AsAsked, |_, names| {
+            names.domain = domain.into();
+        });
         fx.send(with_fqdn(Msg::request(), flags, b"\x03www\x03org\0"))
             .unwrap();
         assert_eq!(
             recorded_name(&fx),
-            Some((expected.to_owned(), flags.into()))
+            Some((expected.0.to_owned(), expected.1))
         );
     }
 }
