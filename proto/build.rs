@@ -9,7 +9,8 @@ use std::path::PathBuf;
 use rustc_version::Version;
 
 /// High-volume message fields that are generated as raw bytes. The wire format is unchanged. See `lease/direct`.
-const KEPT_ENCODED: [(&str, &str); 6] = [
+const KEPT_ENCODED: [(&str, &str); 7] = [
+    ("AuditRecord", "previous_hosts"),
     ("StoreEvent", "lease"),
     ("SessionBatch", "updates"),
     ("LoadChunk", "leases"),

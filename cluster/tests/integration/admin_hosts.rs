@@ -127,12 +127,18 @@ fn hosts_are_added_imported_exported_and_removed() {
         "name,mac,ip\nprinter,525400123456,2001:db8::b\ntv,525400000002,\npc,525400000003,2001:db8::8",
     );
     let (preview, refused) = run("hosts import h.csv --dry-run", 3);
+    let plan = data("hosts import h.csv --dry-run", 3)["plan"].take();
+    let advice = format!(
+        "To make exactly these changes, replace --dry-run with --expected-plan {}",
+        plan.as_str().unwrap()
+    );
     assert_eq!(
         Vec::from_iter(preview.lines()),
         [
-            "change printer: addresses 2001:db8::a → 2001:db8::b, options { sol_max_rt = 3600 } → none",
+            "change printer: addresses 2001:db8::a → 2001:db8::b",
             "add tv: link_layer 52:54:00:00:00:02",
-            "Hosts: 1 added, 1 changed, 1 refused. Nothing was changed (--dry-run)."
+            "Hosts: 1 added, 1 changed, 1 refused. Nothing was changed (--dry-run).",
+            &advice,
         ]
     );
     assert!(
@@ -147,6 +153,14 @@ fn hosts_are_added_imported_exported_and_removed() {
     assert!(
         refused.lines().count() == 101 && !refused.contains('\u{1b}'),
         "{refused}"
+    );
+    // A sparse file.
+    let huge = fs::File::create(dir.path().join("huge.csv")).unwrap();
+    huge.set_len(1 << 40).unwrap();
+    assert!(
+        run("hosts import huge.csv", 3)
+            .1
+            .contains("exceeds 1024 MiB")
     );
     write("all.csv", &run("hosts export", 0).0);
     assert_eq!(data("hosts import all.csv", 0)["unchanged"], 2101);

@@ -4,6 +4,7 @@
 //! which listens and connects, and [`identity`], which maps a certificate to a role.
 
 pub mod connections;
+pub mod digest;
 pub mod feed;
 pub mod files;
 pub mod forward;

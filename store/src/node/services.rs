@@ -53,6 +53,7 @@ impl Services {
             replica: Arc::clone(node.replica()),
             commands,
             applying: tokio::sync::Mutex::default(),
+            changing_hosts: tokio::sync::Mutex::default(),
             name: config.name.clone(),
             cluster: config.cluster.clone(),
             history_reads: Arc::new(Semaphore::new(DISK_READERS)),

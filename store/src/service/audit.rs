@@ -7,10 +7,12 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use leasehold_proto::v1::{AuditRecord, ChangeHostsAnswer};
+use leasehold_model::host::Host;
+use leasehold_proto::v1::{self, AuditRecord, ChangeHostsAnswer};
 use leasehold_proto_grpc::forward::Principal;
 use leasehold_proto_grpc::identity::{Caller, Identity, PeerInfo, Role, require_role};
 use leasehold_proto_grpc::unavailable::LEADER_METADATA;
+use prost::Message;
 use tonic::codegen::http;
 use tonic::{Code, Request, Response, Status};
 
@@ -217,6 +219,30 @@ impl AuditedCall {
             result: result.to_owned(),
             ..self.record.clone()
         });
+    }
+
+    /// Sets the hosts that are recorded with the result.
+    pub(crate) fn set_previous_hosts<'h>(&mut self, hosts: impl Iterator<Item = &'h Host>) {
+        let hosts = Vec::from_iter(hosts.map(v1::Host::from));
+        self.record.previous_host_count = u32::try_from(hosts.len()).unwrap_or(u32::MAX);
+
+        let mut definitions = Vec::new();
+        if hosts.iter().any(|host| host.options.is_some())
+            && let Some(network) = self.replica.lock().machine.network()
+        {
+            definitions.clone_from(&network.to_wire().definitions);
+        }
+
+        let previous = v1::PreviousHosts { hosts, definitions };
+        self.record.previous_hosts = previous.encode_to_vec().into();
+    }
+
+    /// Like [`Self::set_previous_hosts`], but also commits them no later than the call's next command.
+    pub(crate) fn announce_previous_hosts<'h>(&mut self, hosts: impl Iterator<Item = &'h Host>) {
+        self.set_previous_hosts(hosts);
+        if self.record.previous_host_count > 0 {
+            self.replica.lock().audit_queue.push_started(&self.record);
+        }
     }
 
     /// Records that the change is incomplete and the caller will retry.

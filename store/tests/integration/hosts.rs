@@ -5,6 +5,7 @@ use super::frontend::Frontend;
 use leasehold_proto::lease::LeaseUpdate;
 use leasehold_proto::types::{PoolId, Prefix};
 use leasehold_proto::v1;
+use leasehold_proto_grpc::digest::host_digest;
 use tonic::Code;
 
 fn host(name: &str, duid: &[u8], fixed: Prefix) -> v1::Host {
@@ -247,5 +248,57 @@ async fn invalid_hostnames_are_reported_per_host_once_there_are_zones() {
         .into_inner();
     let changes: Vec<_> = answer.results.iter().map(v1::HostResult::change).collect();
     assert_eq!(changes, [Refused, Added, Refused]);
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn only_one_of_the_changes_that_expect_the_same_host_is_made() {
+    let cluster = Cluster::start(None).await;
+    cluster.apply_network(network()).await;
+    let mut admin = cluster.admin_at(&cluster.leader().await);
+    let put = |description: String, digest: &Vec<u8>| v1::PutHostsRequest {
+        hosts: vec![v1::Host {
+            name: "h".into(),
+            duid: vec![0, 3, 1],
+            description,
+            ..Default::default()
+        }],
+        replace: true,
+        expected_digests: vec![digest.clone()],
+        ..Default::default()
+    };
+
+    // The first round expects that there is no such host.
+    let mut read = None;
+    let mut digest = Vec::new();
+    for round in 0..3 {
+        digest = host_digest(read.as_ref());
+        let calls = (0..20).map(|n| {
+            let mut admin = admin.clone();
+            let request = put(format!("{round}-{n}"), &digest);
+            async move { admin.put_hosts(request).await.unwrap().into_inner() }
+        });
+        let answers = futures::future::join_all(calls).await;
+        let refused = answers
+            .iter()
+            .filter(|answer| answer.results[0].cause() == v1::HostRefusal::Modified);
+        assert_eq!(refused.count(), 19);
+
+        let listed = admin.list_hosts(v1::ListHostsRequest::default()).await;
+        read = listed.unwrap().into_inner().hosts.pop().unwrap().host;
+    }
+
+    for (digest, change) in [
+        (digest, v1::HostChange::Refused),
+        (host_digest(read.as_ref()), v1::HostChange::Removed),
+    ] {
+        let request = v1::RemoveHostsRequest {
+            names: vec!["h".into()],
+            expected_digests: vec![digest],
+            ..Default::default()
+        };
+        let answer = admin.remove_hosts(request).await.unwrap().into_inner();
+        assert_eq!(answer.results[0].change(), change);
+    }
     cluster.stop().await;
 }

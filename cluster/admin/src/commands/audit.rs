@@ -59,8 +59,13 @@ fn result(record: &v1::AuditRecord) -> String {
         "" => "unknown",
         result => result,
     };
+    let result = match record.previous_host_count {
+        0 => result.to_owned(),
+        1 => format!("{result} (1 previous host)"),
+        count => format!("{result} ({count} previous hosts)"),
+    };
     match record.reason.as_str() {
-        "" => result.to_owned(),
+        "" => result,
         reason => format!("{result}: {}", sanitize(reason)),
     }
 }
@@ -70,7 +75,15 @@ pub(super) async fn run(
     access: &StoreAccess,
     after: u64,
     last: u32,
+    all_hosts: bool,
 ) -> Result<String, Failure> {
+    // `show` needs only the page that starts with its record, but all of that record's hosts.
+    let shown = global
+        .selection
+        .name()
+        .and_then(|number| number.parse::<u64>().ok());
+    let after = shown.map_or(after, |number| number.saturating_sub(1));
+
     let mut records: Vec<v1::AuditInfo> = Vec::new();
     loop {
         let request = v1::ListAuditRequest {
@@ -78,12 +91,13 @@ pub(super) async fn run(
             after: records.last().map_or(after, |last| last.number),
             // `--last` selects where the first page starts. Later pages continue from there.
             last: if records.is_empty() { last } else { 0 },
+            all_hosts: all_hosts || shown.is_some(),
         };
         let response = access
             .call(async |mut store| store.list_audit(request).await)
             .await?;
         records.extend(response.records);
-        if !response.more {
+        if !response.more || shown.is_some() {
             return global.render_messages(&records, format_table);
         }
     }

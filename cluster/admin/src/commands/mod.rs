@@ -227,6 +227,9 @@ pub(crate) enum Action {
         /// Show only the newest N records.
         #[arg(long, value_name = "N", default_value_t = 0, hide_default_value = true)]
         last: u32,
+        /// In JSON, include `previous_hosts` even for records that have more than 10.
+        #[arg(long)]
+        all_hosts: bool,
     },
     /// Send Reconfigure messages to clients.
     ///
@@ -341,7 +344,11 @@ pub(crate) async fn execute(
         Action::Links => links::run(global, access).await,
         Action::Samples { link } => samples::run(global, access, link.as_deref()).await,
         Action::Follow(target) => follow::run(global, access, target).await,
-        Action::Audit { after, last } => audit::run(global, &access.sticky(), *after, *last).await,
+        Action::Audit {
+            after,
+            last,
+            all_hosts,
+        } => audit::run(global, &access.sticky(), *after, *last, *all_hosts).await,
         Action::Lease { address, .. } => lease::show(global, access, *address).await,
         Action::Registrations(filter) => registrations::run(global, access, filter).await,
         Action::Ranges { pool } => ranges::run(global, access, pool.as_deref()).await,

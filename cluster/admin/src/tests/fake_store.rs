@@ -510,6 +510,13 @@ impl Admin for Node {
         Err(Status::unimplemented(""))
     }
 
+    async fn check_hosts(
+        &self,
+        _: Request<v1::PutHostsRequest>,
+    ) -> Result<Response<v1::CheckHostsAnswer>, Status> {
+        Err(Status::unimplemented(""))
+    }
+
     async fn remove_hosts(
         &self,
         _: Request<v1::RemoveHostsRequest>,

@@ -30,7 +30,7 @@ pub struct Changes {
     /// `None` if the store could not be queried.
     waits: Option<Vec<Wire<v1::WaitInfo>>>,
     #[serde(skip)]
-    waiting: Vec<v1::Prefix>,
+    pub(super) waiting: Vec<v1::Prefix>,
 }
 
 /// A row or host that was refused.

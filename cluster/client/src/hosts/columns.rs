@@ -216,6 +216,16 @@ fn meaning(title: &str, tool: Option<Tool>) -> Option<(&'static str, usize)> {
     }
 }
 
+/// The key for a title outside any tool's export.
+pub(super) fn key_of(title: &str) -> Option<&'static str> {
+    // A listing has many of these in every object, so try the keys themselves first.
+    let own = COLUMNS
+        .iter()
+        .map(|(key, _)| *key)
+        .find(|key| *key == title);
+    own.or_else(|| Some(meaning(&normalize(title), None)?.0))
+}
+
 /// The tool whose export has these normalised titles.
 fn detect_tool(titles: &[String]) -> Option<Tool> {
     let has = |title: &str| titles.iter().any(|other| other == title);

@@ -4,6 +4,7 @@ use std::collections::hash_map::Entry;
 use std::collections::{BTreeMap, HashMap};
 use std::fs::File;
 use std::io::{self, Read};
+use std::os::fd::AsFd;
 use std::path::Path;
 
 use csv::StringRecord;
@@ -29,21 +30,29 @@ const BYTES_MAX: u64 = 1 << 30;
 
 /// Returns the file's text and whether its encoding was guessed. `-` is standard input.
 pub fn read(path: &Path) -> Result<(String, bool), String> {
-    let mut bytes = Vec::new();
-    let mut read_all = |input: &mut dyn Read| input.take(BYTES_MAX + 1).read_to_end(&mut bytes);
-    let read = if path == Path::new("-") {
-        read_all(&mut io::stdin())
-    } else {
-        File::open(path).and_then(|mut file| read_all(&mut file))
-    };
-
-    let len = read.map_err(|error| format!("cannot read the file: {error}"))?;
-    if len as u64 > BYTES_MAX {
-        return Err(format!(
+    let cannot_read = |error| format!("cannot read the file: {error}");
+    let check_len = |len: u64| match len {
+        ..=BYTES_MAX => Ok(()),
+        _ => Err(format!(
             "the file exceeds {} MiB; split it and import each part",
             BYTES_MAX >> 20
-        ));
-    }
+        )),
+    };
+
+    let file = if path == Path::new("-") {
+        io::stdin().as_fd().try_clone_to_owned().map(File::from)
+    } else {
+        File::open(path)
+    };
+    let file = file.map_err(cannot_read)?;
+    check_len(file.metadata().map_err(cannot_read)?.len())?;
+
+    // The length of a pipe is not known in advance.
+    let mut bytes = Vec::new();
+    file.take(BYTES_MAX + 1)
+        .read_to_end(&mut bytes)
+        .map_err(cannot_read)?;
+    check_len(bytes.len() as u64)?;
     spreadsheet::decode(&bytes)
 }
 
@@ -80,8 +89,6 @@ pub(super) struct HostReader<'t> {
     pub(super) short_line: Option<usize>,
     /// Like `short_line`, but for the latest row, even if it has a single cell like an exporter's error message.
     pub(super) last_short_line: Option<usize>,
-    /// See [`Row::open_columns`].
-    open_columns: Vec<Option<&'static str>>,
 }
 
 impl<'t> HostReader<'t> {
@@ -120,7 +127,6 @@ impl<'t> HostReader<'t> {
             open_line: None,
             short_line: None,
             last_short_line: None,
-            open_columns: Vec::new(),
             objects,
             object_header: None,
             records: Records::new(text, at, separator),
@@ -206,13 +212,13 @@ impl<'t> HostReader<'t> {
 
     /// The next row, and whether it holds a host: `Ok(false)` is a blank row, a comment or a header.
     fn read_row(&mut self, notation: &mut HostNotation) -> Option<(Row, Result<bool, Omission>)> {
-        let mut host = Box::<v1::Host>::default();
+        let mut row = Row::default();
         let text;
         let read = if let Some(objects) = &mut self.objects {
             let (line, object) = objects.next()?;
             text = object;
             self.rows.warnings.line = line;
-            self.fill_from_object(&mut host, object, notation)
+            self.fill_from_object(&mut row, object, notation)
                 .map(|()| true)
         } else {
             let raw = self.records.read(&mut self.record)?;
@@ -222,7 +228,7 @@ impl<'t> HostReader<'t> {
                 self.open_line = Some(self.records.line);
             }
             raw.map_err(Omission::Invalid)
-                .and_then(|raw| self.fill(&mut host, raw, notation))
+                .and_then(|raw| self.fill(&mut row, raw, notation))
         };
 
         // A sync searches the text that did not become a host before it removes anything. That includes cells with
@@ -234,28 +240,22 @@ impl<'t> HostReader<'t> {
             Err(Omission::Invalid(_)) => {}
             _ => {
                 self.leftovers.add_unread(text);
-                self.leftovers.add_unread(&host.name);
+                self.leftovers.add_unread(&row.host.name);
             }
         }
 
-        Some((
-            Row {
-                line: Some(self.rows.warnings.line),
-                host,
-                open_columns: std::mem::take(&mut self.open_columns),
-            },
-            read,
-        ))
+        row.line = Some(self.rows.warnings.line);
+        Some((row, read))
     }
 
     /// Reads one object of a JSON file.
     fn fill_from_object(
         &mut self,
-        host: &mut v1::Host,
+        row: &mut Row,
         object: &str,
         notation: &mut HostNotation,
     ) -> Result<(), Omission> {
-        let (titles, cells) = json::row(object)?;
+        let (titles, cells) = json::row(object, &mut row.given)?;
 
         // Most objects have the keys of the previous one.
         let header = match self.object_header.take() {
@@ -271,13 +271,13 @@ impl<'t> HostReader<'t> {
         };
 
         let header = self.object_header.insert(header);
-        self.rows.fill(host, header, &cells, notation)
+        self.rows.fill(row, header, &cells, notation)
     }
 
     /// Reads the current record, whose text is `raw`. Returns `false` for a blank row, a comment or a header.
     fn fill(
         &mut self,
-        host: &mut v1::Host,
+        row: &mut Row,
         raw: &str,
         notation: &mut HostNotation,
     ) -> Result<bool, Omission> {
@@ -325,7 +325,7 @@ impl<'t> HostReader<'t> {
         };
 
         if self.open_line.is_some() {
-            self.open_columns
+            row.open_columns
                 .extend(header.keys.iter().skip(record.len() - 1));
         }
 
@@ -341,7 +341,7 @@ impl<'t> HostReader<'t> {
             );
         }
 
-        let read = self.rows.fill(host, header, record, notation);
+        let read = self.rows.fill(row, header, record, notation);
         let is_short =
             matches!(read, Err(Omission::Skipped(_))) && record.len() < header.keys.len();
         self.last_short_line = is_short.then_some(self.records.line);
@@ -429,6 +429,7 @@ impl<'t> HostReader<'t> {
                 self.rows.warnings.about_row("repeated", message);
                 row.host.name = name;
             }
+            row.has_chosen_name = true;
             self.register(row)
         })
     }

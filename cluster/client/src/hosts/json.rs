@@ -10,7 +10,8 @@ use serde::de::IgnoredAny;
 use serde_json::value::RawValue;
 use serde_json::{Deserializer, Value};
 
-use super::columns::normalize;
+use super::absent_columns::GivenKeys;
+use super::columns::{key_of, normalize};
 use super::row::Omission;
 use crate::model::HostState;
 
@@ -19,10 +20,10 @@ const OBJECT_BYTES_MAX: usize = 1 << 20;
 /// Each key is compared with all known titles.
 const KEYS_MAX: usize = 512;
 
-/// The output of `hosts --output json` or `GET /v1/hosts`, or the reservations of a network file.
+/// The output of `hosts --output json` or `GET /v1/hosts`, an audit record, or the reservations of a network file.
 #[derive(Deserialize)]
 struct Listing<'t> {
-    #[serde(borrow, alias = "host", alias = "items")]
+    #[serde(borrow, alias = "host", alias = "items", alias = "previous_hosts")]
     hosts: &'t RawValue,
 }
 
@@ -130,8 +131,11 @@ pub fn set_value(
     }
 }
 
-/// Converts an object to column titles and cells.
-pub(super) fn row(object: &str) -> Result<(StringRecord, StringRecord), Omission> {
+/// Converts an object to column titles and cells. Keys whose value is `null` or `[]` are only added to `given`.
+pub(super) fn row(
+    object: &str,
+    given: &mut GivenKeys,
+) -> Result<(StringRecord, StringRecord), Omission> {
     if object.len() > OBJECT_BYTES_MAX {
         return Err(format!("the object exceeds {} MiB", OBJECT_BYTES_MAX >> 20).into());
     }
@@ -151,11 +155,16 @@ pub(super) fn row(object: &str) -> Result<(StringRecord, StringRecord), Omission
     {
         fields.remove("state");
     }
-    fields.retain(|key, value| {
-        !["resolved", "inventory", "client", "resource"].contains(&key.as_str())
-            && !value.is_null()
-            && !value.as_array().is_some_and(Vec::is_empty)
-    });
+    fields
+        .retain(|key, _| !["resolved", "inventory", "client", "resource"].contains(&key.as_str()));
+
+    // As columns, these could hide another key for the same field.
+    let is_empty = |value: &Value| value.is_null() || value.as_array().is_some_and(Vec::is_empty);
+    for (title, _) in fields.extract_if(.., |_, value| is_empty(value)) {
+        if let Some(key) = key_of(&title) {
+            given.insert(key);
+        }
+    }
 
     match fields.remove("source").as_ref().and_then(Value::as_str) {
         Some("file") => return Err(Omission::Excluded("is defined in the network file")),

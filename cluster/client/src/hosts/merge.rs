@@ -28,13 +28,16 @@ impl Merger {
         let Some(Row {
             line,
             host,
+            given,
             open_columns,
+            ..
         }) = self.rows.get_mut(at)
         else {
             self.rows.push_back(row);
             return None;
         };
 
+        given.add_all(row.given);
         open_columns.extend(row.open_columns);
         let later = *row.host;
         for fixed in later.fixed {
@@ -64,9 +67,12 @@ impl Merger {
 }
 
 /// The link of the first fixed address or prefix that identifies one.
-fn implied_link<'n>(host: &v1::Host, network: &'n Network) -> Option<&'n Link> {
+pub(super) fn implied_link<'p, 'n>(
+    fixed: impl Iterator<Item = &'p v1::Prefix>,
+    network: &'n Network,
+) -> Option<&'n Link> {
     let pool_link = |prefix| network.link(network.pools_at(prefix).next()?.link);
-    for prefix in host.fixed.iter().flat_map(convert::prefix) {
+    for prefix in fixed.flat_map(convert::prefix) {
         if let Some(link) = pool_link(prefix).or(network.link_at(prefix)) {
             return Some(link);
         }
@@ -81,7 +87,7 @@ fn implied_link<'n>(host: &v1::Host, network: &'n Network) -> Option<&'n Link> {
 /// Bytes that identify a host's client and link.
 pub(super) fn client(host: &v1::Host, network: Option<&Network>) -> Vec<u8> {
     let link = match network {
-        Some(network) if host.link.is_empty() => implied_link(host, network),
+        Some(network) if host.link.is_empty() => implied_link(host.fixed.iter(), network),
         _ => None,
     };
     let link = link.map_or(&host.link, |link| &link.name).clone();
@@ -106,4 +112,19 @@ pub(super) fn client(host: &v1::Host, network: Option<&Network>) -> Vec<u8> {
         ..Default::default()
     }
     .encode_to_vec()
+}
+
+/// The part of [`client`] that every row for a host has, whichever columns it lacks.
+pub(super) fn main_identifier(host: &v1::Host) -> Vec<u8> {
+    if host.duid.is_empty() && host.link_layer.is_empty() {
+        return [&host.interface_id[..], &host.remote_id, &host.subscriber_id].concat();
+    }
+    [&host.duid[..], &host.link_layer].concat()
+}
+
+/// Whether the [`client`] of a row is that of a stored host, apart from the fields that the row lacks.
+pub(super) fn is_part_of(client: &[u8], stored: &[u8]) -> bool {
+    // In Protobuf, later fields replace earlier ones.
+    let both = v1::Host::decode(&[stored, client].concat()[..]);
+    both.is_ok_and(|both| both.encode_to_vec() == stored)
 }

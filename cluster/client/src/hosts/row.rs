@@ -11,6 +11,7 @@ use leasehold_proto::types::{Duid, Prefix};
 use leasehold_proto::v1;
 use prost::Message;
 
+use super::absent_columns::GivenKeys;
 use super::columns::{COLUMNS, Header, Tool};
 use super::records::trimmed;
 use super::units::with_unit;
@@ -26,10 +27,15 @@ const PLACEHOLDERS: [&str; 9] = [
 const RETIRED: [&str; 4] = ["disabled", "deprecated", "retired", "slaac"];
 
 /// A host and the line on which its row starts.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Row {
     pub(super) line: Option<usize>,
     pub(super) host: Box<v1::Host>,
+    pub(super) given: GivenKeys,
+    /// Whether the import chose the name, so that the row may only replace a host of the same machine.
+    pub(super) has_chosen_name: bool,
+    /// The store's host of this name, once the import has read it. The row is written only if that has not changed.
+    pub(super) stored: Option<Box<v1::Host>>,
     /// If the file ends in this row without a line break, the keys of the columns from its last cell on.
     pub(super) open_columns: Vec<Option<&'static str>>,
 }
@@ -150,21 +156,27 @@ pub(super) struct RowReader<'n> {
 impl RowReader<'_> {
     pub(super) fn fill(
         &mut self,
-        host: &mut v1::Host,
+        row: &mut Row,
         header: &Header,
         record: &StringRecord,
         notation: &mut HostNotation,
     ) -> Result<(), Omission> {
+        let Row { host, given, .. } = row;
         let mut cells = Cells::new(header, record)?;
         self.check_excluded(&cells)?;
 
+        // A row that ends early says nothing about the remaining columns.
+        for key in header.keys.iter().take(record.len()).flatten() {
+            given.insert(key);
+        }
+
         match header.tool {
-            Some(Tool::Infoblox) => self.adapt_infoblox(&mut cells)?,
+            Some(Tool::Infoblox) => self.adapt_infoblox(&mut cells, given)?,
             Some(Tool::NetBox) => adapt_netbox(&mut cells),
             Some(Tool::Windows) => self.adapt_windows(&mut cells),
             _ => {}
         }
-        self.adapt_addresses(&mut cells, header);
+        self.adapt_addresses(&mut cells, header, given);
 
         // The qualifiers have been applied, so only host keys are still needed.
         cells
@@ -183,7 +195,7 @@ impl RowReader<'_> {
             return Err(Omission::Skipped("has no DUID or hardware address"));
         }
 
-        // Otherwise the row would replace a host that has these addresses with one that has none.
+        // Otherwise the address would silently not be reserved.
         if !cells.has_any(&["addresses", "prefixes"]) {
             if let Some(title) = header.ignored_address_column(record) {
                 return Err(format!(
@@ -244,7 +256,7 @@ impl RowReader<'_> {
         Ok(())
     }
 
-    fn adapt_infoblox(&self, cells: &mut Cells<'_>) -> Result<(), String> {
+    fn adapt_infoblox(&self, cells: &mut Cells<'_>, given: &mut GivenKeys) -> Result<(), String> {
         if cells.is("address_type", "prefix") {
             cells.remove("addresses");
         } else if cells.is("address_type", "address") {
@@ -272,6 +284,7 @@ impl RowReader<'_> {
             return Ok(());
         };
         if cells.is("type", "ipv6hostaddress") {
+            given.insert("hostname");
             if cells.flag("in_dns")? != Some(false) {
                 cells.set("hostname", parent.clone());
             }
@@ -303,7 +316,7 @@ impl RowReader<'_> {
     }
 
     /// Separates the host's addresses and prefixes from information about its subnet.
-    fn adapt_addresses(&mut self, cells: &mut Cells<'_>, header: &Header) {
+    fn adapt_addresses(&mut self, cells: &mut Cells<'_>, header: &Header, given: &mut GivenKeys) {
         for key in ["addresses", "prefixes"] {
             let Some(text) = cells.get(key) else { continue };
             let kept = items(text).filter(|item| header.tool.is_none() || is_reservable(item));
@@ -333,6 +346,7 @@ impl RowReader<'_> {
                 ),
             );
             cells.remove("prefixes");
+            given.remove("prefixes");
         }
     }
 

@@ -6,14 +6,17 @@ use leasehold_common::exit::Failure;
 use leasehold_common::output::LISTED_MAX;
 use leasehold_config::HostNotation;
 use leasehold_model::host::Host;
+use leasehold_model::network::Network;
 use leasehold_proto::types::FrontendId;
 use leasehold_proto::v1;
+use leasehold_proto_grpc::digest::host_digest;
 use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::csv_file::{HostReader, cells, titles};
 use super::list::for_each;
 use super::mentions::{self, Mark};
+use super::merge;
 use super::plan::Plan;
 use super::row::Row;
 use crate::StoreAccess;
@@ -119,8 +122,8 @@ pub(super) struct Inventory<'a> {
     pub(super) reduced: BTreeMap<String, Host>,
     /// The lines of those rows.
     reduced_lines: BTreeSet<usize>,
-    /// The store's other hosts, each with its source, which may be empty.
-    others: HashMap<String, String>,
+    /// Once the file has been read, the names of `absent` by client and by main identifier.
+    renamable: Option<HashMap<Vec<u8>, String>>,
     /// The clients and addresses of the rows.
     listed: HashSet<Mark>,
     /// Set if the last row has no line break but ends like its stored host. Many programs write such files.
@@ -145,20 +148,16 @@ impl<'a> Inventory<'a> {
             reduced_lines: BTreeSet::new(),
             listed: HashSet::new(),
             is_last_row_whole: false,
-            others: HashMap::new(),
+            renamable: None,
         };
 
         let visit = |info: v1::HostInfo| {
-            match (info.source(), info.host) {
-                ("store", Some(host)) if host.inventory == options.source => {
-                    if let Ok(stored) = Host::try_from(&host) {
-                        inventory.absent.insert(host.name, stored);
-                    }
-                }
-                ("store", Some(host)) => {
-                    inventory.others.insert(host.name, host.inventory);
-                }
-                _ => {}
+            if info.source() == "store"
+                && let Some(host) = info.host
+                && host.inventory == options.source
+                && let Ok(stored) = Host::try_from(&host)
+            {
+                inventory.absent.insert(host.name, stored);
             }
             true
         };
@@ -168,9 +167,40 @@ impl<'a> Inventory<'a> {
         Ok(inventory)
     }
 
+    /// Whether it is too early to tell if a row with a new name renames a host.
+    pub(super) fn is_too_early_for_renames(&self) -> bool {
+        self.renamable.is_none() && !self.absent.is_empty()
+    }
+
+    /// Called once every row with a known name has been claimed.
+    pub(super) fn find_renamable(&mut self, network: &Network) {
+        let renamable = self.renamable.insert(HashMap::new());
+        for (name, host) in &self.absent {
+            let host = v1::Host::from(host);
+            renamable.insert(merge::client(&host, Some(network)), name.clone());
+            renamable
+                .entry(merge::main_identifier(&host))
+                .or_insert_with(|| name.clone());
+        }
+    }
+
+    /// The host that a row with a new name renames.
+    pub(super) fn renamed_by(&self, host: &v1::Host, network: &Network) -> Option<v1::Host> {
+        let renamable = self.renamable.as_ref()?;
+        let client = merge::client(host, Some(network));
+        let name = renamable
+            .get(&client)
+            .or_else(|| renamable.get(&merge::main_identifier(host)))?;
+
+        let old = v1::Host::from(self.absent.get(name)?);
+        merge::is_part_of(&client, &merge::client(&old, Some(network))).then_some(old)
+    }
+
     /// Marks a row's host as the source's. Fails if it would replace another host, or was cut short.
     pub(super) fn claim(&mut self, row: &mut Row, checked: &Host) -> Result<Effect, String> {
-        if let Some(other) = self.others.get(&row.host.name)
+        let stored = row.stored.as_deref();
+        if let Some(other) = stored.map(|host| &host.inventory)
+            && *other != self.options.source
             && !self.options.adopt
         {
             let owner = if other.is_empty() {
@@ -187,7 +217,9 @@ impl<'a> Inventory<'a> {
         self.listed.extend(mentions::clients(checked));
         self.listed.extend(mentions::addresses(checked));
 
-        let Some(old) = self.absent.remove(&row.host.name) else {
+        self.absent.remove(&row.host.name);
+        let own = stored.filter(|host| host.inventory == self.options.source);
+        let Some(Ok(old)) = own.map(Host::try_from) else {
             return Ok(Effect::Update);
         };
         if !row.open_columns.is_empty() {
@@ -220,6 +252,14 @@ impl<'a> Inventory<'a> {
             }
         }
         Ok(())
+    }
+
+    /// The digests of hosts that are to be removed, as they were when the import started.
+    pub(super) fn digests(&self, names: &[String]) -> Vec<Vec<u8>> {
+        let hosts = names
+            .iter()
+            .map(|name| self.absent.get(name).map(v1::Host::from));
+        hosts.map(|host| host_digest(host.as_ref())).collect()
     }
 
     /// The removals of a plan, if they need a confirmation that was not given. `reader` has read all of `text`.

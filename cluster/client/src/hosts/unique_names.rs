@@ -25,6 +25,8 @@ pub(super) struct UniqueNames<'n> {
     managed: HashMap<Vec<u8>, String>,
     /// The name and client of the existing host that has an address.
     by_address: HashMap<Key, (String, Vec<u8>)>,
+    /// The same by [`merge::main_identifier`], for rows that lack the host's link, IAID or port.
+    by_identifier: HashMap<Key, (String, Vec<u8>)>,
 }
 
 fn addresses(host: &v1::Host) -> impl Iterator<Item = Vec<u8>> {
@@ -36,6 +38,13 @@ fn addresses(host: &v1::Host) -> impl Iterator<Item = Vec<u8>> {
         .iter()
         .map(Message::encode_to_vec)
         .chain(suffixes)
+}
+
+/// Whether a row may take the name of a stored host.
+pub(super) fn is_same_machine(host: &v1::Host, stored: &v1::Host, network: &Network) -> bool {
+    let [client, stored_client] = [host, stored].map(|host| merge::client(host, Some(network)));
+    merge::is_part_of(&client, &stored_client)
+        || addresses(host).any(|address| addresses(stored).any(|other| other == address))
 }
 
 impl<'n> UniqueNames<'n> {
@@ -51,6 +60,7 @@ impl<'n> UniqueNames<'n> {
             by_client: HashMap::new(),
             managed: HashMap::new(),
             by_address: HashMap::new(),
+            by_identifier: HashMap::new(),
         }
     }
 
@@ -72,6 +82,9 @@ impl<'n> UniqueNames<'n> {
                 (host.name.clone(), client.clone()),
             );
         }
+        self.by_identifier
+            .entry((stem.to_owned(), merge::main_identifier(host)))
+            .or_insert_with(|| (host.name.clone(), client.clone()));
         self.by_client
             .insert((stem.to_owned(), client), host.name.clone());
         self.taken.insert(host.name.clone());
@@ -115,6 +128,16 @@ impl<'n> UniqueNames<'n> {
                 {
                     existing = Some(name);
                 }
+            }
+
+            if existing.is_none()
+                && let Some((name, old_client)) =
+                    self.by_identifier.get(&key(merge::main_identifier(host)))
+                && merge::is_part_of(client, old_client)
+                && !listed.contains(old_client)
+                && replaced.insert(name)
+            {
+                existing = Some(name);
             }
 
             let repeated = previous.filter(|other| {

@@ -82,6 +82,7 @@ pub(super) const HEX: &[&str] = &[
 
 /// Fields that mean nothing to callers, or that a resource presents differently.
 pub(super) const HIDDEN: &[&str] = &[
+    "AuditRecord.previous_hosts",
     "EventInfo.at_ms",
     "EventPiece.cluster_time_ms",
     "FrontendInfo.closed",

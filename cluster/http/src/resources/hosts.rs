@@ -418,7 +418,7 @@ async fn delete(call: Call) -> Result<impl IntoResponse, Problem> {
     let request = v1::RemoveHostsRequest {
         names: vec![call.path().to_owned()],
         expected: expected(&call).await?,
-        refuse_lease_loss: false,
+        ..Default::default()
     };
     if is_conditional(&call) && request.expected.is_none() {
         return Err(not_found(call.path()));

@@ -7,7 +7,8 @@ use axum::http::StatusCode;
 use axum::response::IntoResponse;
 use futures::{TryStreamExt, stream};
 use leasehold_client::hosts::{
-    self, Difference, HeldRemovals, ImportOptions, ImportReport, Refusal, SyncOptions, Warning,
+    self, Difference, HeldRemovals, ImportError, ImportOptions, ImportReport, Refusal, SyncOptions,
+    Warning,
 };
 use leasehold_client::model::HostReservation;
 use leasehold_common::output::LISTED_MAX;
@@ -35,7 +36,7 @@ pub(super) fn routes() -> Vec<Route> {
             "Adds and replaces host reservations from a CSV or JSON file.",
             import,
         )
-        .calls(&["Admin/PutHosts", "Admin/RemoveHosts"])
+        .calls(&["Admin/PutHosts", "Admin/RemoveHosts", "Admin/CheckHosts"])
         .query::<ImportQuery>()
         .body::<Vec<HostReservation>>()
         .accepts("text/csv")
@@ -55,8 +56,10 @@ pub(super) fn routes() -> Vec<Route> {
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(default)]
 struct ImportQuery {
-    /// List the changes without making them. This does not check whether clients would lose leases.
+    /// List the changes without making them.
     dry_run: bool,
+    /// The `plan` of a dry run. Makes exactly its changes, or fails with 412 if a new dry run would differ.
+    expected_plan: Option<String>,
     /// Accept that clients lose their leases.
     allow_lease_loss: bool,
     /// Also remove the reservations that earlier imports from this source added and that the file lacks.
@@ -84,6 +87,8 @@ struct HostImport {
     warnings: Vec<String>,
     /// The first 10,000 changes of a dry run.
     changes: Vec<Difference>,
+    /// After a dry run, the value for `expected_plan`.
+    plan: Option<String>,
     /// The removals that `sync` did not make.
     held_removals: Option<HeldRemovals>,
 }
@@ -93,6 +98,7 @@ impl From<ImportReport> for HostImport {
         ImportReport {
             mut totals,
             changes,
+            plan,
             warnings,
             held_removals,
             ..
@@ -104,6 +110,7 @@ impl From<ImportReport> for HostImport {
 
         Self {
             held_removals,
+            plan,
             changed: totals.added + totals.changed + totals.removed > 0,
             dry_run: changes.is_some(),
             added: totals.added,
@@ -150,12 +157,18 @@ fn check_lines(text: &str) -> Result<(), Problem> {
 async fn import(call: Call) -> Result<impl IntoResponse, Problem> {
     let ImportQuery {
         dry_run,
+        expected_plan,
         allow_lease_loss,
         sync,
         adopt,
         confirm_removals,
     } = call.query()?;
     let Call { access, body, .. } = call;
+    if dry_run && expected_plan.is_some() {
+        return Err(Problem::invalid(
+            "expected_plan: cannot be combined with `dry_run`",
+        ));
+    }
     if adopt && sync.is_none() {
         return Err(Problem::invalid("adopt: requires `sync`"));
     }
@@ -172,6 +185,7 @@ async fn import(call: Call) -> Result<impl IntoResponse, Problem> {
     let options = ImportOptions {
         file: None,
         dry_run,
+        expected_plan,
         copied_max: COPIED_MAX,
         refuse_lease_loss: !allow_lease_loss,
         sync,
@@ -189,7 +203,11 @@ async fn import(call: Call) -> Result<impl IntoResponse, Problem> {
                 "the import was stopped after a minute; repeat it in parts, or use `leasehold hosts import`";
             Problem::new(StatusCode::GATEWAY_TIMEOUT, "outcome_unknown", detail)
         })?;
-        Ok(report?.into())
+        match report {
+            Ok(report) => Ok(report.into()),
+            Err(ImportError::Failed(failure)) => Err(failure.into()),
+            Err(outdated) => Err(Problem::precondition_failed(outdated)),
+        }
     };
 
     let report = call::blocking(work).await??;

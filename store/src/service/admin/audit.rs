@@ -12,6 +12,10 @@ use super::{AdminService, errors};
 
 /// Maximum number of records per response.
 const PAGE_RECORDS: usize = 1000;
+/// Maximum size of the previous hosts in a response. A single record may exceed it.
+const PAGE_HOST_BYTES: usize = 1 << 20;
+/// Records with more previous hosts are listed without them, unless the caller asks for all.
+const LISTED_HOSTS_MAX: u32 = 10;
 
 impl AdminService {
     pub(super) async fn audit(
@@ -31,16 +35,26 @@ impl AdminService {
             last => newer().count().saturating_sub(last as usize),
         };
 
-        let mut all = newer().skip(skipped);
-        let info = |(number, record): (u64, &v1::AuditRecord)| v1::AuditInfo {
-            number,
-            record: Some(record.clone()),
-        };
-        let records = all.by_ref().take(PAGE_RECORDS).map(info).collect();
-        Ok(v1::ListAuditAnswer {
-            records,
-            more: all.next().is_some(),
-        })
+        let mut page = v1::ListAuditAnswer::default();
+        let mut bytes = 0;
+        for (number, record) in newer().skip(skipped) {
+            let mut record = record.clone();
+            if record.previous_host_count > LISTED_HOSTS_MAX && !request.all_hosts {
+                record.previous_hosts.clear();
+            }
+
+            bytes += record.previous_hosts.len();
+            let is_full = page.records.len() == PAGE_RECORDS || bytes > PAGE_HOST_BYTES;
+            if is_full && !page.records.is_empty() {
+                page.more = true;
+                break;
+            }
+            page.records.push(v1::AuditInfo {
+                number,
+                record: Some(record),
+            });
+        }
+        Ok(page)
     }
 }
 

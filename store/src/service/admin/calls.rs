@@ -15,8 +15,8 @@ use super::audit::{address, flagged, reconfigure_subject, summarize};
 use super::scan::Filter;
 use super::watches::Watch;
 use super::{
-    AdminService, hosts, leases, lookups, pools, registrations, require_reader, reservations,
-    samples, view,
+    AdminService, host_changes, hosts, leases, lookups, pools, registrations, require_reader,
+    reservations, samples, view,
 };
 use crate::service::audit::{authorize, by};
 
@@ -419,23 +419,26 @@ impl Admin for AdminService {
             names = format!("{names}, removing {}", summarize(remove, String::clone));
         }
 
-        let call = self.audited(&request, &Role::OPERATORS, &names)?;
-        call.end_hosts(self.handle_put_hosts(request.into_inner(), &call.by).await)
+        let mut call = self.audited(&request, &Role::OPERATORS, &names)?;
+        let result = self.handle_put_hosts(request.into_inner(), &mut call).await;
+        call.end_hosts(result)
+    }
+
+    async fn check_hosts(&self, request: Request<PutHostsRequest>) -> RpcResult<CheckHostsAnswer> {
+        let _records = self.prepare_record_read(&request, false).await?;
+        host_changes::check(&self.replica, request.get_ref()).map(Response::new)
     }
 
     async fn remove_hosts(
         &self,
         request: Request<RemoveHostsRequest>,
     ) -> RpcResult<ChangeHostsAnswer> {
-        let call = self.audited(
-            &request,
-            &Role::OPERATORS,
-            &summarize(&request.get_ref().names, String::clone),
-        )?;
-        call.end_hosts(
-            self.handle_remove_hosts(request.into_inner(), &call.by)
-                .await,
-        )
+        let names = summarize(&request.get_ref().names, String::clone);
+        let mut call = self.audited(&request, &Role::OPERATORS, &names)?;
+        let result = self
+            .handle_remove_hosts(request.into_inner(), &mut call)
+            .await;
+        call.end_hosts(result)
     }
 
     async fn list_reservation_waits(

@@ -12,6 +12,8 @@ mod errors;
 mod fixtures;
 mod history;
 mod hooks;
+mod host_changes;
+mod host_refusals;
 mod hosts;
 mod import;
 mod lease_loss;
@@ -66,6 +68,8 @@ pub(crate) struct AdminService {
     pub(crate) commands: mpsc::Sender<AdminCommand>,
     /// Held during a network change, so that identical concurrent requests create one version.
     pub(crate) applying: tokio::sync::Mutex<()>,
+    /// Held from the checks of a change to hosts until its outcome. True if that is unknown.
+    pub(crate) changing_hosts: tokio::sync::Mutex<bool>,
     /// This node's name.
     pub(crate) name: String,
     /// The cluster's name.

@@ -61,6 +61,7 @@ fn every_rpc_has_a_command_that_sends_it() {
     cluster.wait_serving(&["fe-a", "fe-b"]).unwrap();
     obtain_leases(&mut cluster, 1, 1);
     std::fs::write(dir.path().join("kea-leases6.csv"), KEA_LEASES).unwrap();
+    std::fs::write(dir.path().join("hosts.csv"), "name,mac\ntv,525400000001\n").unwrap();
     admin_json(
         &cluster,
         &[

@@ -1,6 +1,9 @@
-//! `hosts import --sync`.
+//! `hosts import`, and mainly `--sync`.
 
+mod absent_columns;
 mod damage;
+mod plans;
+mod previous;
 
 use leasehold_load::local::LocalCluster;
 use serde_json::{Value, json};
@@ -15,19 +18,29 @@ fn file(numbers: &[u8]) -> String {
     format!("name,mac,addresses\n{}", rows.collect::<String>())
 }
 
-/// Returns the JSON report, or the text of a failure.
 fn sync(cluster: &LocalCluster, text: &str, args: &[&str]) -> Result<Value, String> {
+    import(cluster, text, &[&["--sync"], args].concat())
+}
+
+/// Returns the JSON report, or the text of a failure.
+fn import(cluster: &LocalCluster, text: &str, args: &[&str]) -> Result<Value, String> {
     let path = cluster.layout().dir().join("hosts.csv");
     std::fs::write(&path, text).unwrap();
     let output = admin(
         cluster,
-        &[&["hosts", "import", path.to_str().unwrap(), "--sync"], args].concat(),
+        &[&["hosts", "import", path.to_str().unwrap()], args].concat(),
     );
     if output.status.success() {
         Ok(serde_json::from_slice(&output.stdout).unwrap())
     } else {
         Err(String::from_utf8([output.stdout, output.stderr].concat()).unwrap())
     }
+}
+
+fn export(cluster: &LocalCluster, args: &[&str]) -> String {
+    let output = admin(cluster, &[&["hosts", "export"], args].concat());
+    assert!(output.status.success(), "{output:?}");
+    String::from_utf8(output.stdout).unwrap()
 }
 
 fn names(cluster: &LocalCluster) -> String {
@@ -162,7 +175,9 @@ fn many_removals_need_their_exact_number_as_confirmation() {
     let report = sync(cluster, &first(80), &["ipam", "--confirm-removals", "10"]).unwrap();
     assert_eq!(report["removed"], 10);
 
-    let without_addresses = first(80).replace("addresses", "description");
+    let without_addresses = first(80)
+        .replace("addresses", "description,addresses")
+        .replace('\n', ",\n");
     check_contains(
         sync(cluster, &without_addresses, &["ipam"]).unwrap_err(),
         "--confirm-removals 80",
@@ -235,9 +250,10 @@ fn an_incomplete_file_removes_nothing() {
             "before `addresses` is complete",
         ),
         (
-            start.replace(",2001:db8:1::12\n", ""),
+            start.replace("2001:db8:1::12\n", ""),
             "before `addresses` is complete",
         ),
+        (start.replace(",2001:db8:1::12\n", ""), "may have been cut"),
         (start.clone() + "# roo", "may have been cut"),
         (whole.replace("2001:db8:1::12", "#N/A"), "line 3 has `#N/A`"),
         (

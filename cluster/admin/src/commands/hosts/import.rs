@@ -4,7 +4,7 @@ use std::path::Path;
 
 use leasehold_client::StoreAccess;
 use leasehold_client::hosts::{
-    ImportOptions, ImportReport, SyncOptions, file_error, import, read_file,
+    ImportError, ImportOptions, ImportReport, SyncOptions, file_error, import, read_file,
 };
 use leasehold_common::exit::{ExitKind, Failure};
 use leasehold_common::output::{self, PRINTED_MAX};
@@ -16,6 +16,7 @@ pub(super) async fn run(
     access: &StoreAccess,
     file: &Path,
     dry_run: bool,
+    expected_plan: Option<String>,
     refuse_lease_loss: bool,
     sync: Option<SyncOptions>,
 ) -> Result<String, Failure> {
@@ -30,11 +31,19 @@ pub(super) async fn run(
     let options = ImportOptions {
         file: Some(file),
         dry_run,
+        expected_plan,
         copied_max: usize::MAX,
         refuse_lease_loss,
         sync,
     };
-    let mut report = import(access, &text, is_guessed, &options).await?;
+    let mut report = match import(access, &text, is_guessed, &options).await {
+        Ok(report) => report,
+        Err(ImportError::Failed(failure)) => return Err(failure),
+        Err(outdated) => {
+            let message = format!("{outdated}; run the import with --dry-run again");
+            return Err(Failure::new(ExitKind::Refused, message));
+        }
+    };
 
     for warning in &report.warnings {
         output::eprint(format_args!("{}:{warning}", file.display()));

@@ -1,11 +1,11 @@
-//! Lists and exports hosts.
+//! Lists hosts.
 
 use std::collections::BTreeSet;
 
 use clap::Args;
 use comfy_table::Table;
 use leasehold_client::StoreAccess;
-use leasehold_client::hosts::{cells, for_each, notation, titles, waits};
+use leasehold_client::hosts::{for_each, notation, waits};
 use leasehold_client::json::Wire;
 use leasehold_client::model::HostReservation;
 use leasehold_client::selectors::{LinkLayer, parse_mac};
@@ -272,34 +272,4 @@ fn cell(key: &'static str, text: &Option<String>) -> (&'static str, Option<Strin
         key,
         text.as_deref().map(|text| host_cell(key, &text.into())),
     )
-}
-
-/// The store's hosts as CSV. Hosts of the network file and answers to lookups are left out, since they could not be
-/// imported again.
-pub(super) async fn export(access: &StoreAccess, stale: bool) -> Result<String, Failure> {
-    let notation = notation(access, stale).await?;
-    let mut out = csv::Writer::from_writer(Vec::new());
-    let mut written = out.write_record(titles());
-    let visit = |info: v1::HostInfo| {
-        if info.source() == "store"
-            && let Some(host) = info.host
-        {
-            written = out.write_record(cells(&notation, host));
-        }
-        written.is_ok()
-    };
-    for_each(
-        access,
-        v1::ListHostsRequest {
-            stale,
-            ..Default::default()
-        },
-        visit,
-    )
-    .await?;
-
-    written
-        .and_then(|()| Ok(out.flush()?))
-        .map_err(|error| Failure::other(format!("cannot write CSV: {error}")))?;
-    Ok(String::from_utf8_lossy(out.get_ref()).into_owned())
 }

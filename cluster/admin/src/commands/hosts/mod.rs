@@ -2,9 +2,11 @@
 //! (docs/guides/reservations.md).
 
 pub(super) mod change;
+mod export;
 mod import;
 mod list;
 
+use std::ops::RangeInclusive;
 use std::path::PathBuf;
 
 use clap::{ArgGroup, Args, Subcommand};
@@ -31,7 +33,7 @@ impl HostsCommand {
     pub(crate) fn kind(&self) -> CommandKind {
         match self.action {
             None | Some(HostsAction::List(_)) => CommandKind::List,
-            Some(HostsAction::Export) => CommandKind::ReadOnce,
+            Some(HostsAction::Export { .. }) => CommandKind::ReadOnce,
             Some(_) => CommandKind::Mutation,
         }
     }
@@ -50,6 +52,8 @@ enum HostsAction {
     /// client, the command reports how long it will take.
     Add(Box<NewHost>),
     /// Remove host reservations from the store.
+    ///
+    /// The audit log keeps their settings; see `hosts export --before`.
     Remove {
         /// Reservation names.
         #[arg(required = true, value_name = "NAME")]
@@ -57,8 +61,9 @@ enum HostsAction {
     },
     /// Import host reservations from a CSV or JSON file.
     ///
-    /// Each row replaces the reservation of the same name; in another tool's export, only if it is the same
-    /// machine. Without --sync, other reservations are kept. If some rows are invalid, the others are still imported and the exit code is 3.
+    /// Each row updates the reservation of the same name; in another tool's export, only if it is the same
+    /// machine. An empty cell clears its field, and fields without a column are kept. Without --sync, other
+    /// reservations are kept. If some rows are invalid, the others are still imported and the exit code is 3.
     Import {
         /// CSV file with a header row, such as `name,mac,address`, or `-` for standard input.
         ///
@@ -68,6 +73,9 @@ enum HostsAction {
         /// List the changes without making them.
         #[arg(long)]
         dry_run: bool,
+        /// Make exactly the changes of the dry run that printed this ID, or fail if a new one would differ.
+        #[arg(long, value_name = "ID", conflicts_with = "dry_run")]
+        expected_plan: Option<String>,
         /// Also remove the reservations that earlier imports from this source added and that the file lacks.
         ///
         /// SOURCE is a name of your choice, such as `netbox`. Nothing is removed if the file has no reservations or
@@ -87,7 +95,21 @@ enum HostsAction {
     /// Print the store's host reservations as CSV.
     ///
     /// The output can be read by `import`. Reservations in the network file and answers to lookups are not included.
-    Export,
+    Export {
+        /// Print only the reservations that these audit records changed or removed, as they were before.
+        ///
+        /// RECORDS is a number from `leasehold audit`, or a range such as 17-42. Requires the admin role.
+        #[arg(long, value_name = "RECORDS", value_parser = parse_records)]
+        before: Option<RangeInclusive<u64>>,
+    },
+}
+
+fn parse_records(text: &str) -> Result<RangeInclusive<u64>, String> {
+    let (first, last) = text.split_once('-').unwrap_or((text, text));
+    match (first.parse::<u64>(), last.parse::<u64>()) {
+        (Ok(first), Ok(last)) if (1..=last).contains(&first) => Ok(first..=last),
+        _ => Err("expected the number of an audit record, or a range such as 17-42".to_owned()),
+    }
 }
 
 #[derive(Args, Debug)]
@@ -198,7 +220,9 @@ pub(super) async fn run(
             "--name, --address, --link, --mac, --source, --waiting and --limit are list filters; put them after `list`",
         )),
         Some(HostsAction::List(filter)) => list::list(global, access, filter).await,
-        Some(HostsAction::Export) => list::export(access, global.stale).await,
+        Some(HostsAction::Export { before }) => {
+            export::run(access, global.stale, before.clone()).await
+        }
         Some(HostsAction::Add(new)) => {
             let host = new
                 .host(&mut notation(access, false).await?)
@@ -216,6 +240,7 @@ pub(super) async fn run(
         Some(HostsAction::Import {
             file,
             dry_run,
+            expected_plan,
             sync,
             adopt,
             confirm_removals,
@@ -232,6 +257,7 @@ pub(super) async fn run(
                 access,
                 file,
                 *dry_run,
+                expected_plan.clone(),
                 lease_loss.is_refused(&global.store)?,
                 sync,
             )

@@ -9,7 +9,6 @@ use leasehold_store_core::machine::HOSTS_PER_COMMAND;
 use super::{CHUNK_BYTES, Import};
 use crate::AdminError;
 use crate::hosts::csv_file::HostReader;
-use crate::hosts::list;
 use crate::hosts::plan::{Group, Plan};
 use crate::hosts::sync::{Doubt, HeldRemovals};
 
@@ -19,7 +18,7 @@ impl Import<'_> {
         reader: &HostReader<'_>,
         text: &str,
     ) -> Result<(), AdminError> {
-        let mut plan = self.plan().await?;
+        let mut plan = self.plan();
         // Not even a confirmation lets a file without rows remove anything.
         if self.totals.accepted() == 0 && plan.groups.is_empty() {
             return Ok(());
@@ -81,36 +80,26 @@ impl Import<'_> {
         self.held_removals.is_none() && self.totals.refused_count == 0
     }
 
-    async fn plan(&mut self) -> Result<Plan, AdminError> {
+    fn plan(&mut self) -> Plan {
         let mut rows = std::mem::take(&mut self.conflicts);
         rows.append(&mut self.reducing);
         rows.sort_by_key(|(row, _)| row.line);
 
-        let mut replaced = Vec::new();
-        for chunk in rows.chunks(HOSTS_PER_COMMAND) {
-            let request = v1::ListHostsRequest {
-                names: chunk.iter().map(|(row, _)| row.host.name.clone()).collect(),
-                ..Default::default()
-            };
-            let visit = |info: v1::HostInfo| {
-                replaced.extend(info.host.iter().flat_map(Host::try_from));
-                true
-            };
-            list::for_each(self.access, request, visit).await?;
-        }
+        let stored = rows.iter().filter_map(|(row, _)| row.stored.as_deref());
+        let replaced = Vec::from_iter(stored.flat_map(Host::try_from));
 
         let none = BTreeMap::new();
         let (absent, reduced) = match &self.inventory {
             Some(inventory) => (&inventory.absent, &inventory.reduced),
             None => (&none, &none),
         };
-        Ok(Plan::new(
+        Plan::new(
             rows,
             &replaced,
             &Vec::from_iter(absent.values()),
             reduced,
             self.network,
-        ))
+        )
     }
 
     /// Sends many groups in each atomic request. If a request fails, the groups that did not cause that are resent.
@@ -158,7 +147,7 @@ impl Import<'_> {
                 .flat_map(|group| &group.rows)
                 .map(|(row, _)| row),
         );
-        let request = v1::PutHostsRequest {
+        let mut request = v1::PutHostsRequest {
             atomic: true,
             remove: batch
                 .iter()
@@ -166,11 +155,12 @@ impl Import<'_> {
                 .collect(),
             ..self.request(&rows)
         };
+        request
+            .expected_digests
+            .extend(self.removal_digests(&request.remove));
 
         if let Some(preview) = &mut self.preview {
-            // A dry run can be cancelled only when it yields.
-            tokio::task::yield_now().await;
-            return Ok(preview.put(&rows, &request));
+            return preview.put(&rows, &request).await;
         }
         self.access
             .call(async |mut store| store.put_hosts(request.clone()).await)
@@ -203,15 +193,24 @@ impl Import<'_> {
         true
     }
 
+    /// Only a sync removes hosts.
+    fn removal_digests(&self, names: &[String]) -> Vec<Vec<u8>> {
+        let inventory = self.inventory.as_ref();
+        inventory
+            .map(|inventory| inventory.digests(names))
+            .unwrap_or_default()
+    }
+
     async fn remove(&mut self, names: &[String]) -> Result<(), AdminError> {
         for names in names.chunks(HOSTS_PER_COMMAND) {
             let request = v1::RemoveHostsRequest {
                 names: names.to_vec(),
                 expected: None,
+                expected_digests: self.removal_digests(names),
                 refuse_lease_loss: self.options.refuse_lease_loss,
             };
             let response = match &mut self.preview {
-                Some(preview) => preview.remove(names),
+                Some(preview) => preview.remove(&request).await?,
                 None => {
                     self.access
                         .call(async |mut store| store.remove_hosts(request.clone()).await)

@@ -1,7 +1,12 @@
 //! Sends a file's rows to the store in chunks. For a command, also prints errors as they are found.
+//!
+//! Each write names the hosts that the import has read, and the store refuses it if they have changed. An import with
+//! an expected plan is previewed again, and then makes only the changes of that preview.
 
+mod chunks;
 mod finish;
 
+use std::collections::VecDeque;
 use std::path::Path;
 
 use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
@@ -9,9 +14,8 @@ use leasehold_common::exit::{ExitKind, Failure};
 use leasehold_common::output::{self, LISTED_MAX, PRINTED_MAX};
 use leasehold_config::HostNotation;
 use leasehold_model::network::Network;
-use leasehold_proto::v1;
-use leasehold_store_core::machine::HOSTS_PER_COMMAND;
-use prost::Message;
+use leasehold_proto::v1::{self, HostChange};
+use leasehold_proto_grpc::digest::host_digest;
 use serde::Serialize;
 
 use super::change::{Changes, Refusal};
@@ -19,14 +23,13 @@ use super::csv_file::HostReader;
 use super::list;
 use super::preview::{Difference, Preview};
 use super::row::{PendingRow, Row};
-use super::sync::{Effect, HeldRemovals, Inventory, SyncOptions};
+use super::steps::Step;
+use super::sync::{HeldRemovals, Inventory, SyncOptions};
 use super::warnings::Warning;
 use crate::{AdminError, StoreAccess};
 
 /// A chunk ends once it reaches this size. Overshooting by one row stays within the store's limit.
-const CHUNK_BYTES: usize = 512 << 10;
-/// Reading shares its thread with the connection, and a dry run can be cancelled only when it yields.
-const ROWS_PER_YIELD: usize = 50;
+pub(super) const CHUNK_BYTES: usize = 512 << 10;
 /// The length of `{"duid":"000000"}`.
 const HOST_BYTES_MIN: usize = 17;
 
@@ -34,10 +37,26 @@ pub struct ImportOptions<'a> {
     /// The file's name for errors and progress on standard error. With `None`, nothing is printed.
     pub file: Option<&'a Path>,
     pub dry_run: bool,
-    /// How many of the store's hosts a dry run may copy into memory.
+    /// The `plan` of an earlier dry run, which the import must still match.
+    pub expected_plan: Option<String>,
+    /// How many of the store's hosts a dry run, or an import with an expected plan, may copy into memory.
     pub copied_max: usize,
     pub refuse_lease_loss: bool,
     pub sync: Option<SyncOptions>,
+}
+
+#[derive(Debug, thiserror::Error)]
+pub enum ImportError {
+    #[error(
+        "nothing was imported, because the file, the reservations or the leases have changed since the preview"
+    )]
+    Outdated,
+    #[error(
+        "the import stopped after {0} changes, because reservations or leases have changed since the preview"
+    )]
+    Overtaken(usize),
+    #[error(transparent)]
+    Failed(#[from] Failure),
 }
 
 #[derive(Serialize)]
@@ -47,6 +66,8 @@ pub struct ImportReport {
     dry_run: bool,
     /// `None` except in a dry run.
     pub changes: Option<Vec<Difference>>,
+    /// Identifies the changes of a dry run, and the hosts on which they are based.
+    pub plan: Option<String>,
     pub held_removals: Option<HeldRemovals>,
     #[serde(skip)]
     pub warnings: Vec<Warning>,
@@ -75,7 +96,15 @@ impl ImportReport {
         } else {
             ""
         };
-        format!("{changes}{}{note}", self.totals.summary())
+        let plan = match &self.plan {
+            Some(plan) if self.changes.iter().flatten().next().is_some() => {
+                format!(
+                    "\nTo make exactly these changes, replace --dry-run with --expected-plan {plan}"
+                )
+            }
+            _ => String::new(),
+        };
+        format!("{changes}{}{note}{plan}", self.totals.summary())
     }
 }
 
@@ -83,11 +112,15 @@ struct Import<'a> {
     access: &'a StoreAccess,
     options: &'a ImportOptions<'a>,
     network: &'a Network,
-    /// Replaces the store in a dry run.
-    preview: Option<Preview>,
+    /// Replaces the store in a dry run, and until an expected plan has been checked.
+    preview: Option<Preview<'a>>,
     inventory: Option<Inventory<'a>>,
     bar: ProgressBar,
     totals: Changes,
+    /// Valid rows that are complete, and are sent next.
+    ready: VecDeque<Row>,
+    /// Rows of a sync that have new names. They wait until it is known which hosts they may rename.
+    newly_named: Vec<Row>,
     /// Valid rows that conflict with another host, each with the reason.
     conflicts: Vec<PendingRow>,
     /// Rows of a sync that would take addresses from their hosts.
@@ -109,7 +142,7 @@ pub async fn import(
     text: &str,
     is_guessed: bool,
     options: &ImportOptions<'_>,
-) -> Result<ImportReport, Failure> {
+) -> Result<ImportReport, ImportError> {
     let ImportOptions {
         file,
         dry_run,
@@ -121,15 +154,14 @@ pub async fn import(
     // No valid host is this short, so such a file would only be refused row by row.
     let objects_max = (text.len() / HOST_BYTES_MIN).max(LISTED_MAX);
     if reader.has_more_objects_than(objects_max) {
-        return Err(file_error(
-            file,
-            "most of the file's objects are too short to be host reservations",
-        ));
+        let why = "most of the file's objects are too short to be host reservations";
+        return Err(file_error(file, why).into());
     }
 
     let wire = access
         .call(async |mut store| store.show_network(v1::ShowNetworkRequest::default()).await)
-        .await?;
+        .await
+        .map_err(Failure::from)?;
     let network = Network::from_wire(&wire).map_err(|_| {
         Failure::other(
             "cannot read the network configuration; use the same Leasehold release as the store",
@@ -144,8 +176,8 @@ pub async fn import(
         }
         None => None,
     };
-    let preview = if dry_run {
-        Some(Preview::load(access, wire, copied_max).await?)
+    let preview = if dry_run || options.expected_plan.is_some() {
+        Some(Preview::load(access, wire, copied_max, !dry_run).await?)
     } else {
         None
     };
@@ -160,6 +192,8 @@ pub async fn import(
         inventory,
         bar,
         totals: Changes::default(),
+        ready: VecDeque::new(),
+        newly_named: Vec::new(),
         conflicts: Vec::new(),
         reducing: Vec::new(),
         held_removals: None,
@@ -175,18 +209,16 @@ pub async fn import(
     } = import;
     drop(bar);
     if let Err(error) = sent {
-        let accepted = totals.accepted();
-        let mut failure = Failure::from(error);
-        if accepted > 0 {
-            failure.message += &format!(
-                "\n{accepted} host reservations were imported. Run the import again to add the rest."
-            );
-        }
-        return Err(failure);
+        let imported = if preview.is_some() {
+            0
+        } else {
+            totals.accepted()
+        };
+        return Err(interrupted(error, imported).into());
     }
     if options.sync.is_some() && totals.accepted() == 0 && totals.refused_count == 0 {
         let why = "the file has no host reservations, so --sync would remove all of the source's; check the export";
-        return Err(file_error(file, why));
+        return Err(file_error(file, why).into());
     }
 
     let mut warnings = reader.warnings();
@@ -199,18 +231,87 @@ pub async fn import(
 
     totals.skipped = reader.skipped;
     totals.refused.sort_by_key(|refusal| refusal.line);
-    let mut changes = preview.map(|preview| preview.differences);
-    if let Some(changes) = &mut changes {
-        changes.sort_by_key(|change| change.line);
-    }
 
-    Ok(ImportReport {
+    let mut report = ImportReport {
         totals,
         dry_run,
-        changes,
+        changes: None,
+        plan: None,
         held_removals,
         warnings,
-    })
+    };
+    if let Some(preview) = preview {
+        conclude_preview(access, preview, options, &mut report).await?;
+    }
+    Ok(report)
+}
+
+/// Adds the changes of a dry run to its report, or makes those of the expected plan.
+async fn conclude_preview(
+    access: &StoreAccess,
+    mut preview: Preview<'_>,
+    options: &ImportOptions<'_>,
+    report: &mut ImportReport,
+) -> Result<(), ImportError> {
+    let plan = preview.plan_id(&report.totals, report.held_removals.as_ref());
+    if preview.lacks_lease_check {
+        let message = "a store node runs an older release, so the preview does not show lease loss";
+        report.warnings.push(Warning::new(None, message));
+    }
+
+    match preview.steps {
+        None => {
+            preview.differences.sort_by_key(|change| change.line);
+            report.changes = Some(preview.differences);
+            report.plan = Some(plan);
+        }
+        Some(steps) if options.expected_plan == Some(plan) => {
+            report.totals.waiting = apply_steps(access, steps, options.refuse_lease_loss).await?;
+        }
+        Some(_) => return Err(ImportError::Outdated),
+    }
+    Ok(())
+}
+
+/// Returns the reservations that have to wait.
+async fn apply_steps(
+    access: &StoreAccess,
+    steps: Vec<Step>,
+    refuse_lease_loss: bool,
+) -> Result<Vec<v1::Prefix>, ImportError> {
+    let mut waiting = Vec::new();
+    let mut applied = 0;
+    for step in steps {
+        let request = step.into_request(refuse_lease_loss);
+        let answer = access
+            .call(async |mut store| store.put_hosts(request.clone()).await)
+            .await
+            .map_err(|error| interrupted(error, applied as u64))?;
+
+        if answer
+            .results
+            .iter()
+            .any(|result| result.change() == HostChange::Refused)
+        {
+            return Err(match applied {
+                0 => ImportError::Outdated,
+                _ => ImportError::Overtaken(applied),
+            });
+        }
+        applied += answer.results.len();
+        waiting.extend(answer.waiting);
+    }
+    Ok(waiting)
+}
+
+fn interrupted(error: AdminError, imported: u64) -> Failure {
+    let mut failure = Failure::from(error);
+    if imported > 0 {
+        failure.message += &format!(
+            "\n{imported} host reservations were imported. Run the import again to add the rest."
+        );
+    }
+    failure
 }
 
 /// A bar that counts the lines of `text`. It is hidden if there is no file name.
@@ -269,14 +370,23 @@ impl Import<'_> {
             self.put(reader.remaining_rows(names)).await?;
         }
 
+        if let Some(inventory) = &mut self.inventory
+            && !self.newly_named.is_empty()
+        {
+            inventory.find_renamable(self.network);
+            let rows = std::mem::take(&mut self.newly_named);
+            self.put(rows.into_iter().map(|row| (row, None))).await?;
+        }
+
         let mut changed = 0;
         while changed < self.totals.changed {
             changed = self.totals.changed;
             let conflicts = std::mem::take(&mut self.conflicts);
             self.bar.inc_length(conflicts.len() as u64);
             // In reverse order: if each host moves to the address of the next one, one pass is enough.
-            self.put(conflicts.into_iter().rev().map(|(row, _)| (row, None)))
-                .await?;
+            self.ready
+                .extend(conflicts.into_iter().rev().map(|(row, _)| row));
+            self.put(std::iter::empty()).await?;
         }
 
         self.finish(reader, text).await
@@ -285,9 +395,12 @@ impl Import<'_> {
     fn request(&self, rows: &[&Row]) -> v1::PutHostsRequest {
         v1::PutHostsRequest {
             hosts: rows.iter().map(|row| (*row.host).clone()).collect(),
+            expected_digests: rows
+                .iter()
+                .map(|row| host_digest(row.stored.as_deref()))
+                .collect(),
             replace: true,
             refuse_lease_loss: self.options.refuse_lease_loss,
-            keep_inventory: self.options.sync.is_none(),
             ..Default::default()
         }
     }
@@ -299,19 +412,18 @@ impl Import<'_> {
     ) -> Result<(), AdminError> {
         let access = self.access;
         let mut rows = rows.fuse();
-        let mut next = self.read_chunk(&mut rows).await;
-        while let Some(chunk) = next {
+        let mut chunk = self.next_chunk(&mut rows).await?;
+        while !chunk.is_empty() {
             let sent = Vec::from_iter(&chunk);
             let request = self.request(&sent);
-            let previewed = self
-                .preview
-                .as_mut()
-                .map(|preview| preview.put(&sent, &request));
+            let previewed = match &mut self.preview {
+                Some(preview) => Some(preview.put(&sent, &request).await?),
+                None => None,
+            };
 
             let send = async {
                 match previewed {
                     Some(response) => Ok(response),
-                    None if chunk.is_empty() => Ok(v1::ChangeHostsAnswer::default()),
                     None => {
                         access
                             .call(async |mut store| store.put_hosts(request.clone()).await)
@@ -320,60 +432,10 @@ impl Import<'_> {
                 }
             };
 
-            let response;
-            (response, next) = tokio::join!(send, self.read_chunk(&mut rows));
+            let (response, next) = tokio::join!(send, self.next_chunk(&mut rows));
             self.conflicts.extend(self.totals.count(chunk, response?));
+            chunk = next?;
         }
         Ok(())
-    }
-
-    /// The valid rows of the next chunk. Invalid ones are neither written to the Raft log nor kept for a retry.
-    async fn read_chunk(
-        &mut self,
-        rows: impl Iterator<Item = (Row, Option<String>)>,
-    ) -> Option<Vec<Row>> {
-        let mut chunk = Vec::new();
-        let mut bytes = 0;
-        for (at, (row, error)) in rows.enumerate() {
-            if at.is_multiple_of(ROWS_PER_YIELD) {
-                tokio::task::yield_now().await;
-            }
-            if let Some(reason) = error {
-                self.refuse(row.line, &row.host.name, &reason);
-                continue;
-            }
-            bytes += row.host.encoded_len();
-            chunk.push(row);
-            if chunk.len() == HOSTS_PER_COMMAND || bytes >= CHUNK_BYTES {
-                break;
-            }
-        }
-
-        if chunk.is_empty() {
-            return None;
-        }
-        self.bar.inc(chunk.len() as u64);
-
-        let mut valid = Vec::with_capacity(chunk.len());
-        let checked = self.network.check_hosts(chunk.iter().map(|row| &*row.host));
-        for (checked, mut row) in checked.into_iter().zip(chunk) {
-            let effect = match (checked, &mut self.inventory) {
-                (Ok(host), Some(inventory)) => inventory.claim(&mut row, &host),
-                (Ok(_), None) => Ok(Effect::Update),
-                (Err(errors), _) => {
-                    Err(Vec::from_iter(errors.iter().map(ToString::to_string)).join("; "))
-                }
-            };
-
-            match effect {
-                Ok(Effect::Update) => valid.push(row),
-                Ok(Effect::Reduce) => self.reducing.push((
-                    row,
-                    "the host would have fewer addresses or prefixes".to_owned(),
-                )),
-                Err(reason) => self.refuse(row.line, &row.host.name, &reason),
-            }
-        }
-        Some(valid)
     }
 }
