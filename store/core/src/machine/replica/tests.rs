@@ -3,7 +3,9 @@
 use super::{Machine, invariants};
 use crate::machine::command::{Command, CommandBatch};
 use crate::machine::error::InvariantError;
-use crate::machine::tables::events::{EVENTS_MAX, RECORDS_MAX, SAMPLES_MAX};
+use crate::machine::tables::events::{
+    EVENTS_MAX, PREVIOUS_HOSTS_BYTES_MAX, RECORDS_MAX, SAMPLES_MAX,
+};
 use leasehold_proto::lifetimes::Timing;
 use leasehold_proto::time::ClusterTime;
 use leasehold_proto::types::{LogIndex, PoolId};
@@ -92,6 +94,30 @@ fn journal_is_bounded_and_numbering_survives_restart() {
     let numbers: Vec<u64> = machine.events_after(0).map(|(number, _)| number).collect();
     assert_eq!(numbers, (12..=10_011).collect::<Vec<_>>());
     assert_eq!(machine.events_after(u64::MAX).count(), 0);
+}
+
+#[test]
+fn oldest_previous_hosts_are_dropped_but_their_records_stay() {
+    let large = AuditRecord {
+        previous_hosts: vec![0; PREVIOUS_HOSTS_BYTES_MAX / 32].into(),
+        ..Default::default()
+    };
+    let mut machine = Machine::default();
+    for id in 1..=34 {
+        let record = AuditRecord {
+            id,
+            ..large.clone()
+        };
+        let batch = CommandBatch::new(ClusterTime::ZERO, vec![Command::RecordCalls(vec![record])]);
+        machine.apply(LogIndex(id), &batch);
+    }
+
+    let dropped = machine
+        .audit_after(0)
+        .filter(|(_, record)| record.previous_hosts.is_empty())
+        .map(|(number, _)| number);
+    assert_eq!(Vec::from_iter(dropped), [1, 2]);
+    assert_eq!(machine.audit_after(0).count(), 34);
 }
 
 #[test]

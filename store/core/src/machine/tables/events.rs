@@ -50,6 +50,9 @@ impl Samples {
 
 pub(crate) const RECORDS_MAX: usize = 100_000;
 
+/// Maximum total size of the records' previous hosts: about two million with a name, an identifier and an address.
+pub(crate) const PREVIOUS_HOSTS_BYTES_MAX: usize = 128 << 20;
+
 /// How many recent records are searched for the call that a result belongs to. An unmatched result gets its own
 /// record.
 const MATCH_WINDOW: usize = 1024;
@@ -69,7 +72,30 @@ impl AuditLog {
             self.insert(existing.unwrap_or(next), record.clone());
             drop_oldest_above(self, RECORDS_MAX);
         }
+
+        if records.iter().any(|new| !new.previous_hosts.is_empty()) {
+            self.drop_oldest_hosts();
+        }
         Outcome::Recorded
+    }
+
+    /// Drops the previous hosts that exceed the limit. Their records stay.
+    fn drop_oldest_hosts(&mut self) {
+        let mut bytes = 0;
+        let mut excess = Vec::new();
+        for (number, record) in self.iter().rev() {
+            bytes += record.previous_hosts.len();
+            if bytes > PREVIOUS_HOSTS_BYTES_MAX && !record.previous_hosts.is_empty() {
+                excess.push(*number);
+            }
+        }
+
+        for number in excess {
+            if let Some(record) = self.get_mut(&number) {
+                // Clearing the buffer would not free it.
+                record.previous_hosts = Vec::new().into();
+            }
+        }
     }
 }
 
