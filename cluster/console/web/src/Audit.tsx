@@ -1,6 +1,7 @@
 import { useState } from "react";
-import { getAll, useLoad } from "./api";
+import { getAll, send, useLoad } from "./api";
 import { Button } from "./components/Action";
+import { save } from "./components/files";
 import { Problem } from "./components/Problem";
 import { Table } from "./components/Table";
 import { dateTime, plural } from "./format";
@@ -8,7 +9,7 @@ import { dateTime, plural } from "./format";
 type AuditRecord = Record<
   "time" | "call" | "subject" | "role" | "name" | "certificate" | "token" | "from" | "result" | "reason",
   string
->;
+> & { number: number; previous_host_count: number };
 
 const RECORDS_AT_FIRST = 1000;
 const TONES: Record<string, string> = { done: "good", refused: "warn", denied: "bad" };
@@ -16,7 +17,28 @@ const TONES: Record<string, string> = { done: "good", refused: "warn", denied: "
 const textOf = ({ time, name, role, call, subject, result, reason, from, token, certificate }: AuditRecord) =>
   [dateTime(time), name, role, call, subject, result || "unknown", reason, from, token, certificate].join(" ");
 
-const cells = ({ time, name, role, call, subject, result, reason, from, token, certificate }: AuditRecord) => [
+/** Saves the hosts that a request changed or removed, in a file that can be imported. */
+async function savePreviousHosts(number: number) {
+  const response = await send("GET", "audit", { query: { after: number - 1, limit: 1, all_hosts: true } });
+  const [item] = (await response.json()).items;
+  if (item?.number !== number || !item.previous_hosts) throw new Error("the store no longer has these reservations");
+  save(`hosts-before-${number}.json`, new Blob([JSON.stringify(item.previous_hosts, null, 2)]));
+}
+
+const cells = ({
+  time,
+  name,
+  role,
+  call,
+  subject,
+  result,
+  reason,
+  from,
+  token,
+  certificate,
+  number,
+  previous_host_count,
+}: AuditRecord) => [
   <time key="time">{dateTime(time)}</time>,
   name && `${name} (${role})`,
   call.split("/").at(-1),
@@ -24,7 +46,10 @@ const cells = ({ time, name, role, call, subject, result, reason, from, token, c
     {subject}
   </div>,
   <div key="result" className="wraps">
-    <span className={`tag ${TONES[result] ?? ""}`}>{result || "unknown"}</span> {reason}
+    <span className={`tag ${TONES[result] ?? ""}`}>{result || "unknown"}</span> {reason}{" "}
+    {previous_host_count > 0 && (
+      <Button verb="Save previous hosts" subject={subject} work={() => savePreviousHosts(number)} />
+    )}
   </div>,
   from,
   token
@@ -41,11 +66,11 @@ export function Audit() {
   const [filter, setFilter] = useState("");
   // Not polled, because each read makes the leader commit an entry.
   const { data, error, refetch } = useLoad(
-    (signal) => getAll<{ record: AuditRecord }>("audit", { last }, signal),
+    (signal) => getAll<{ number: number; record: AuditRecord }>("audit", { last }, signal),
     last,
   );
 
-  const records = data?.map(({ record }) => record).reverse() ?? [];
+  const records = data?.map(({ number, record }) => ({ ...record, number })).reverse() ?? [];
   const wanted = filter.trim().toLowerCase();
   const matching = records.filter((record) => textOf(record).toLowerCase().includes(wanted));
   return (

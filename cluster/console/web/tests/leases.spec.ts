@@ -93,6 +93,23 @@ test("hosts can be added, edited and removed, without silently taking a lease or
   await press(page, "Save");
   await expect(alert).toContainText("changed");
   await press(page, "Cancel");
+
+  // The list is outdated by now, but the dialog is not.
+  await press(page, "Remove: printer");
+  await expect(page.getByRole("dialog")).toContainText("2001:db8:1::b");
+  await site.admin(
+    "hosts",
+    "add",
+    "printer",
+    "--replace",
+    "--duid",
+    "00030001020000000009",
+    "--address",
+    "2001:db8:1::c",
+  );
+  await press(page, "Remove");
+  await expect(alert).toContainText("changed");
+  await press(page, "Cancel");
   await runAction(page, "Remove", "printer");
   await expect(row).toBeHidden();
 });

@@ -85,10 +85,16 @@ export function ActionProvider({ children }: { children: ReactNode }) {
   );
 }
 
-export function AllowLeaseLoss() {
+export function AllowLeaseLoss({ onChange }: { onChange?: (isAllowed: boolean) => void }) {
   return (
     <label className="row">
-      <input type="checkbox" name="allow_lease_loss" value="true" /> Allow clients to lose their leases
+      <input
+        type="checkbox"
+        name="allow_lease_loss"
+        value="true"
+        onChange={(event) => onChange?.(event.target.checked)}
+      />{" "}
+      Allow clients to lose their leases
     </label>
   );
 }

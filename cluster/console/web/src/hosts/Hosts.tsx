@@ -11,7 +11,7 @@ import { Table } from "../components/Table";
 import { naturally, words } from "../format";
 import { href } from "../route";
 import { usePermissions } from "../session";
-import { type Host, hostAction, hostPath, labelOf, settingsOf } from "./form";
+import { type Host, hostAction, hostPath, labelOf, removeAction, reservedOf, settingsOf } from "./form";
 import { ImportButton } from "./Import";
 
 const STATES = {
@@ -94,9 +94,10 @@ export function HostTable({ hosts, onChange }: { hosts: Host[]; onChange: () => 
   const { ask } = useActions();
   const { mayOperate } = usePermissions();
   if (hosts.length === 0) return null;
-  const edit = async (name: string) => {
+  // The list may be outdated, so a dialog shows the host as it is now, and applies only to that version.
+  const open = async (action: typeof removeAction, name: string) => {
     const response = await send("GET", hostPath(name));
-    ask(hostAction(onChange, await response.json(), response.headers.get("ETag")));
+    ask(action(onChange, await response.json(), response.headers.get("ETag")));
   };
   const row = (host: Host) => [
     <div key="name" className="wraps">
@@ -108,7 +109,7 @@ export function HostTable({ hosts, onChange }: { hosts: Host[]; onChange: () => 
         {words(host.state)}
       </span>
     ),
-    [...host.addresses, ...host.prefixes, ...host.resolved].join(", "),
+    reservedOf(host),
     <div key="settings" className="wraps long">
       {settingsOf(host)}
     </div>,
@@ -129,14 +130,8 @@ export function HostTable({ hosts, onChange }: { hosts: Host[]; onChange: () => 
       </div>
     ) : (
       <div key={host.name} className="row">
-        {mayOperate && <Button verb="Edit" subject={host.name} work={() => edit(host.name)} />}
-        <ActionButton
-          verb="Remove"
-          subject={host.name}
-          effect="The client will lose its reserved addresses and prefixes when it next renews, even if they are inside a pool."
-          run={() => call("DELETE", hostPath(host.name))}
-          onDone={onChange}
-        />
+        {mayOperate && <Button verb="Edit" subject={host.name} work={() => open(hostAction, host.name)} />}
+        {mayOperate && <Button verb="Remove" subject={host.name} work={() => open(removeAction, host.name)} />}
       </div>
     ),
   ];

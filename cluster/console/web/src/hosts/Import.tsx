@@ -1,10 +1,12 @@
-// Imports host reservations from a file, after a preview.
-import { call, problemOf } from "../api";
+// Imports host reservations from a file. The import makes the changes of its preview, or else shows a new one.
+import { createRef, type Ref, useImperativeHandle, useState } from "react";
+import { call, messageOf, problemOf } from "../api";
 import { AllowLeaseLoss, Button, useActions } from "../components/Action";
+import type { Values } from "../components/Form";
 import { chooseFile } from "../components/files";
-import { Message, Notes } from "../components/Problem";
+import { Message, Notes, Problem } from "../components/Problem";
 import { Table } from "../components/Table";
-import { count, plural } from "../format";
+import { capitalize, count, plural } from "../format";
 
 interface Report {
   added: number;
@@ -14,13 +16,28 @@ interface Report {
   refused_count: number;
   refused: { line: number; name: string; reason: string }[];
   warnings: string[];
-  changes: { line: number; name: string; change: string; fields: { key: string; old: unknown; new: unknown }[] }[];
+  changes: Change[];
+  plan: string;
 }
+
+interface Change {
+  line: number;
+  name: string;
+  change: string;
+  fields: { key: string; old: unknown; new: unknown }[];
+  lease_loss: string | null;
+}
+
+/** Replaces the preview with a current one. */
+type Refresh = (allowsLeaseLoss: boolean) => Promise<void>;
 
 const REFUSALS_SHOWN = 10;
 
 const shown = (value: unknown) =>
   (typeof value === "string" ? value : value === null ? "" : JSON.stringify(value)) || "none";
+
+const dryRun = (body: ArrayBuffer, allow_lease_loss: boolean) =>
+  call<Report>("POST", "hosts", { body, query: { dry_run: true, allow_lease_loss } });
 
 export function ImportButton({ onDone }: { onDone: () => void }) {
   const { ask } = useActions();
@@ -28,15 +45,46 @@ export function ImportButton({ onDone }: { onDone: () => void }) {
     const file = await chooseFile();
     if (!file) return;
     const body = file.bytes;
+    const refresh = createRef<Refresh>();
     ask({
       verb: "Import",
       subject: file.name,
-      effect: "Each row completely replaces the reservation with the same name. Other reservations are kept.",
-      children: <Preview report={await call<Report>("POST", "hosts", { body, query: { dry_run: true } })} />,
-      run: (query) => call("POST", "hosts", { body, query }).catch(explainRefusals).finally(onDone),
+      effect:
+        "Each row updates the reservation with the same name. Fields without a column, and other reservations, are kept.",
+      children: <Plan body={body} first={await dryRun(body, false)} ref={refresh} />,
+      run: (values) => apply(body, values, refresh.current).finally(onDone),
     });
   };
   return <Button verb="Import CSV" work={preview} />;
+}
+
+async function apply(body: ArrayBuffer, query: Values, refresh: Refresh | null) {
+  try {
+    return await call("POST", "hosts", { body, query });
+  } catch (failure) {
+    if (problemOf(failure)?.code !== "precondition_failed") return explainRefusals(failure);
+    await refresh?.(Boolean(query.allow_lease_loss));
+    throw new Error(`${messageOf(failure)}. Check the new preview.`);
+  }
+}
+
+/** The preview, and the inputs that tie the import to it. */
+function Plan({ body, first, ref }: { body: ArrayBuffer; first: Report; ref: Ref<Refresh> }) {
+  const [report, setReport] = useState(first);
+  const [error, setError] = useState("");
+  const refresh: Refresh = async (allowsLeaseLoss) => {
+    setReport(await dryRun(body, allowsLeaseLoss));
+    setError("");
+  };
+  useImperativeHandle(ref, () => refresh);
+  return (
+    <>
+      <Preview report={report} />
+      <input type="hidden" name="expected_plan" value={report.plan} />
+      <AllowLeaseLoss onChange={(isAllowed) => refresh(isAllowed).catch((failure) => setError(messageOf(failure)))} />
+      {error && <Problem>{error}</Problem>}
+    </>
+  );
 }
 
 function explainRefusals(failure: unknown): never {
@@ -63,15 +111,20 @@ function Preview({
       </span>,
       <Message key="reason">{reason}</Message>,
     ]),
-    ...changes.map(({ line, name, change, fields }) => [
+    ...changes.map(({ line, name, change, fields, lease_loss }) => [
       line,
       name,
       <span key="tag" className={`tag ${change === "add" ? "good" : "warn"}`}>
         {change}
       </span>,
-      fields.map((field) => (
-        <p key={field.key}>{`${field.key}: ${change === "add" ? "" : `${shown(field.old)} → `}${shown(field.new)}`}</p>
-      )),
+      <div key="details">
+        {fields.map((field) => (
+          <p
+            key={field.key}
+          >{`${field.key}: ${change === "add" ? "" : `${shown(field.old)} → `}${shown(field.new)}`}</p>
+        ))}
+        {lease_loss && <strong>{capitalize(lease_loss)}</strong>}
+      </div>,
     ]),
   ];
   return (
@@ -85,7 +138,6 @@ function Preview({
       </p>
       <Notes label="Warnings" lines={warnings} tone="warn" />
       {rows.length > 0 && <Table what="changes" head={["Line", "Name", "Result", "Details"]} rows={rows} />}
-      <AllowLeaseLoss />
     </>
   );
 }

@@ -3,6 +3,7 @@ import { call, ifUnchanged } from "../api";
 import type { Matched } from "../clients/match";
 import type { Action } from "../components/Action";
 import { Field, listOf, type Values } from "../components/Form";
+import { visible } from "../format";
 
 export interface Host extends Matched {
   name: string;
@@ -60,6 +61,8 @@ function textOf(value: unknown): string {
     .join(", ");
 }
 
+export const reservedOf = (host: Host) => [...host.addresses, ...host.prefixes, ...host.resolved].join(", ");
+
 /** Everything but the name, addresses and prefixes. */
 export function settingsOf(stored: Host) {
   const host: Host = stored.client ? { ...stored, ...stored.client, macs: stored.client.mac } : stored;
@@ -72,6 +75,19 @@ export function settingsOf(stored: Host) {
 export const labelOf = (host: Host) => host.client?.label ?? host.name;
 
 export const hostPath = (name: string) => `hosts/${encodeURIComponent(name)}`;
+
+/** Removes `host` unless it has changed since `etag`. */
+export function removeAction(onDone: () => void, host: Host, etag: string | null): Action {
+  return {
+    verb: "Remove",
+    subject: host.name,
+    effect:
+      "The client will lose its reserved addresses and prefixes when it next renews, even if they are inside a pool.",
+    children: <p className="wraps">{visible([reservedOf(host), settingsOf(host)].filter(Boolean).join(" · "))}</p>,
+    run: () => call("DELETE", hostPath(host.name), { headers: ifUnchanged(etag) }),
+    onDone,
+  };
+}
 
 /** Edits `old` unless it has changed since `etag`. If it has no name, adds a reservation that starts from it. */
 export function hostAction(onDone: () => void, old: Partial<Host>, etag?: string | null): Action {
