@@ -130,7 +130,7 @@ pub fn refuse_older(header: &v1::ExportHeader, to: &Path) -> Result<(), ExportEr
 
 /// Writes an export. A failure leaves no partial file at `to`.
 pub fn write(export: &Export, to: &Path) -> Result<(), ExportError> {
-    let mut draft = Draft::create(to)?;
+    let mut draft = Draft::for_backup(to)?;
     draft.append(&export.encode())?;
     draft.persist()
 }
@@ -416,6 +416,15 @@ mod tests {
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(&file, state).unwrap();
         assert_eq!(read(file.path()).unwrap(), sample());
+    }
+
+    #[test]
+    fn export_replaces_no_other_kind_of_file() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, "[store]").unwrap();
+
+        assert!(write(&sample(), file.path()).is_err());
+        assert_eq!(std::fs::read(&file).unwrap(), b"[store]");
     }
 
     #[test]
