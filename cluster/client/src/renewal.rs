@@ -10,7 +10,7 @@ use std::time::Duration;
 use leasehold_common::{output, runtime};
 use leasehold_proto::v1;
 use leasehold_proto_grpc::services::credentials_client::CredentialsClient;
-use leasehold_proto_grpc::tls::{Material, TlsFiles};
+use leasehold_proto_grpc::tls::{Material, TlsFiles, with_keys_of};
 use leasehold_proto_grpc::{files, members};
 use rustls_pki_types::CertificateRevocationListDer;
 use rustls_pki_types::pem::PemObject;
@@ -164,7 +164,13 @@ fn install(
     text: &str,
     substitute: fn(&mut TlsFiles, PathBuf),
 ) -> Result<(), String> {
-    if text.is_empty() || fs::read(path).is_ok_and(|old| old == text.as_bytes()) {
+    if text.is_empty() {
+        return Ok(());
+    }
+
+    let text = with_keys_of(path, text)
+        .map_err(|error| format!("cannot read {}: {error}", path.display()))?;
+    if fs::read(path).is_ok_and(|old| old == text.as_bytes()) {
         return Ok(());
     }
 
@@ -177,12 +183,12 @@ fn install(
     };
 
     let trial = tempfile::NamedTempFile::new_in(path.with_file_name(".")).map_err(failed)?;
-    fs::write(&trial, text).map_err(failed)?;
+    fs::write(&trial, &text).map_err(failed)?;
     let mut changed = files.clone();
     substitute(&mut changed, trial.path().to_owned());
     Material::load(&changed).map_err(|error| error.to_string())?;
 
-    files::replace(path, text).map_err(failed)
+    files::replace(path, &text).map_err(failed)
 }
 
 /// Whether any list in `offered` is older than the same CA's list in `current`.

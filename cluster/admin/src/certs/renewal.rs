@@ -3,12 +3,12 @@
 use std::path::Path;
 
 use leasehold_proto_grpc::identity::Identity;
-use leasehold_proto_grpc::tls::{CertificateInfo, certificate_info};
+use leasehold_proto_grpc::tls::{CertificateInfo, certificate_info, with_keys_of};
 use rcgen::SubjectPublicKeyInfo;
 
 use super::ca::{CertificateAuthority, first_certificate};
 use super::error::CertsError;
-use super::files::replace;
+use super::files::{file_error, replace};
 use super::revocation::is_revoked;
 use super::validity::Validity;
 
@@ -49,7 +49,8 @@ impl CertificateAuthority {
         let certificate =
             signer.sign(&identity, hosts, validity, &key, renews.then_some(&origin))?;
 
-        replace(path, &certificate.pem())?;
+        let text = with_keys_of(path, &certificate.pem()).map_err(file_error(path))?;
+        replace(path, &text)?;
         let copy_error = self.save_copy(&identity, certificate.der(), &certificate.pem());
         Ok((identity, copy_error))
     }

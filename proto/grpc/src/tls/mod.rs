@@ -37,7 +37,7 @@ pub use join::{JoinCall, join};
 pub use listen::{Connection, Incoming, IncomingStats, listen, server};
 pub use material::{Material, TlsFiles};
 pub use origin::{BACKDATE_SECS, CA_NAME, Origin, RevokedBefore};
-pub use pem::explain_pem;
+pub use pem::{explain_pem, with_keys_of};
 pub use progress::Progress;
 pub use resolve::prefetch;
 pub use rustls::pki_types::CertificateDer;

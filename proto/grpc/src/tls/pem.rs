@@ -2,6 +2,7 @@
 //!
 //! A file may contain a key, so errors quote nothing but the label of its first item (SEC-07).
 
+use std::io;
 use std::path::Path;
 
 use rustls::pki_types::pem::{Error, PemObject};
@@ -11,6 +12,24 @@ use crate::text;
 
 /// Maximum length of a PEM label quoted in an error.
 const LABEL_LEN_MAX: usize = 32;
+
+/// Returns new certificates for a PEM file, followed by the private keys that it has now. An operator may keep a
+/// certificate and the only copy of its key in one file.
+pub fn with_keys_of(path: &Path, certificates: &str) -> io::Result<String> {
+    let old = match text::read_lossy(path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => String::new(),
+        read => read?,
+    };
+
+    let mut new = certificates.to_owned();
+    for item in old.split("-----BEGIN ").skip(1) {
+        let label = item.lines().next().unwrap_or_default();
+        if label.contains("PRIVATE KEY") {
+            new += &format!("-----BEGIN {item}");
+        }
+    }
+    Ok(new)
+}
 
 /// Explains why a PEM file lacks the expected item, and how to fix it.
 #[must_use]

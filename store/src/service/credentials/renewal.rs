@@ -9,7 +9,7 @@ use leasehold_proto::types::FrontendId;
 use leasehold_proto_grpc::identity::{Identity, Role};
 use leasehold_proto_grpc::members;
 use leasehold_proto_grpc::tls::{
-    CertificateDer, Material, RevokedBefore, certificate_info, root_subject,
+    CertificateDer, Material, RevokedBefore, certificate_info, root_subject, with_keys_of,
 };
 use tonic::Status;
 
@@ -83,7 +83,8 @@ impl CredentialsService {
         if Material::load(tls.files()).map_err(invalid)?.certificates() != own.certificates() {
             return Ok(());
         }
-        save(tls.files().cert.clone(), renewed).await
+        let cert = &tls.files().cert;
+        save(cert.clone(), with_keys_of(cert, &renewed).map_err(invalid)?).await
     }
 
     /// Returns a new chain with the same identity, key and lifetime. It is due halfway through that lifetime, or when

@@ -120,6 +120,48 @@ fn joined_nodes_renew_and_outlive_the_only_node_in_their_files() {
 }
 
 #[test]
+fn renewal_keeps_a_key_that_is_in_the_certificates_file() {
+    let mut site = Site::single();
+    let store = site.token("--role store --cert-lifetime 20s");
+    let viewer = site.token("--role viewer --cert-lifetime 20s");
+    site.try_run(&format!("join {viewer} --dir anna")).unwrap();
+    site.try_run(&format!(
+        "join {store} --dir store-2 --address {} --http off",
+        free_address()
+    ))
+    .unwrap();
+
+    let mut combined = Vec::new();
+    for stem in ["store-2/store", "anna/viewer", "admin"] {
+        let cert = format!("{stem}/cert.pem");
+        let key = site.read(&format!("{stem}/key.pem"));
+        let text = site.read(&cert) + &key;
+        fs::write(site.path(&cert), &text).unwrap();
+        combined.push((cert, key, text));
+
+        let file = format!("{stem}.toml");
+        fs::write(
+            site.path(&file),
+            site.read(&file).replace("key.pem", "cert.pem"),
+        )
+        .unwrap();
+    }
+    site.start("store-2", &[]);
+    site.try_run("certs renew --dir authority admin/cert.pem")
+        .unwrap();
+
+    for (cert, key, before) in combined {
+        until(&format!("the renewal of {cert}"), || {
+            site.try_run("nodes -c anna/viewer.toml")?;
+            (site.read(&cert) != before)
+                .then_some(())
+                .ok_or_else(String::new)
+        });
+        assert_eq!(site.read(&cert).matches(&key).count(), 1, "{cert}");
+    }
+}
+
+#[test]
 fn join_is_repeatable_and_refuses_unusable_tokens() {
     let mut site = Site::single();
     let expiring = site.token("--role viewer --name late --ttl 1s");
