@@ -1,7 +1,9 @@
 //! The status that a process reports to the leader: version, clock, CAs and warnings.
 
+use prost::Message;
+
 use crate::histogram::BUCKETS_US;
-use crate::v1::{FrontendActivity, ProcessInfo, Warning};
+use crate::v1::{FrontendActivity, ProcessInfo, SharedSettings, SharedTable, Warning};
 
 pub const VERSION: &str = env!("CARGO_PKG_VERSION");
 
@@ -10,8 +12,10 @@ const PROBLEMS_MAX: usize = 16;
 const PROBLEM_CHARS_MAX: usize = 500;
 const VERSION_CHARS_MAX: usize = 32;
 const POOL_CHARS_MAX: usize = 100;
+const TITLE_CHARS_MAX: usize = 100;
 const CAS_MAX: usize = 16;
 const CA_CHARS_MAX: usize = 200;
+const SETTINGS_BYTES_MAX: usize = 256 << 10;
 
 impl ProcessInfo {
     /// Adds problems, both with their codes and as plain text.
@@ -27,6 +31,12 @@ impl ProcessInfo {
     pub fn sanitized(&self) -> Self {
         Self {
             missing_integrations: self.missing_integrations,
+            // A part of the settings would look like a difference.
+            settings: self
+                .settings
+                .as_ref()
+                .filter(|settings| settings.encoded_len() <= SETTINGS_BYTES_MAX)
+                .cloned(),
             version: truncate(&self.version, VERSION_CHARS_MAX),
             problems: self
                 .problems
@@ -64,6 +74,25 @@ impl ProcessInfo {
                 .map(|a| truncate(a, CA_CHARS_MAX))
                 .collect(),
         }
+    }
+}
+
+impl SharedSettings {
+    /// The tables that are off, because files that they name do not exist.
+    pub fn lacking_files(&self) -> impl Iterator<Item = &SharedTable> {
+        self.tables.iter().filter(|table| table.lacks_files)
+    }
+}
+
+impl SharedTable {
+    /// How messages refer to the table: `[history]`, or `hook billing`.
+    #[must_use]
+    pub fn title(&self) -> String {
+        let title = match self.name.as_str() {
+            "" => format!("[{}]", self.header),
+            name => format!("{} {name}", self.header),
+        };
+        truncate(&title, TITLE_CHARS_MAX)
     }
 }
 

@@ -17,7 +17,7 @@ use crate::dns::{Keys, KeysError};
 use crate::history::{HistoryConfig, HistoryError};
 use crate::restore_file::RestoreFrom;
 
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq)]
 pub struct StoreConfig {
     /// The cluster's name, as in all certificates.
     pub cluster: String,
@@ -46,6 +46,8 @@ pub struct StoreConfig {
     pub dns_keys: Option<PathBuf>,
     pub hooks: Vec<HookConfig>,
     pub lookups: Option<LookupsConfig>,
+    /// What the node reports of its file, for the leader to compare and to pass on to new nodes.
+    pub shared_settings: Option<v1::SharedSettings>,
     /// Restores an empty cluster from the export of one that has permanently lost quorum.
     pub restore: Option<RestoreFrom>,
 }
@@ -65,8 +67,6 @@ impl PartialEq for LookupsConfig {
         self.lookups == other.lookups
     }
 }
-
-impl Eq for LookupsConfig {}
 
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {

@@ -7,6 +7,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use leasehold_proto::v1::SharedSettings;
 use leasehold_store_hooks::OpenError;
 use leasehold_store_raft::Change;
 use tokio::sync::watch;
@@ -24,6 +25,7 @@ const HANDOVER_PAUSE: Duration = Duration::from_secs(5);
 pub(crate) struct Integrations {
     hooks: Vec<hooks::Opened>,
     lookups: Vec<lookups::Opened>,
+    settings: Option<SharedSettings>,
 }
 
 impl Integrations {
@@ -32,12 +34,14 @@ impl Integrations {
         Ok(Arc::new(Self {
             hooks: hooks::open(&config.hooks)?,
             lookups: lookups::open(config.lookups.as_ref())?,
+            settings: config.shared_settings.clone(),
         }))
     }
 
-    /// Makes their names known to the rest of the node.
+    /// Makes their names, and the file's shared settings, known to the rest of the node.
     pub(crate) fn install(&self, replica: &mut Replica) {
         let file = &mut replica.node_file;
+        file.settings.clone_from(&self.settings);
         file.hooks = self
             .hooks
             .iter()
@@ -84,12 +88,9 @@ pub(crate) async fn watch_missing(outbox: Outbox) {
             .unwrap_or_default();
         let names = missing.join(", ");
         if !missing.is_empty() && missing != reported {
-            // Log reference: The cluster uses hooks or lookups that are not in this node's file, so the node avoids being
-            // the leader. Copy their tables and secrets from another node, and run `systemctl reload leasehold-store`.
-            tracing::warn!(
-                event = "node_file_incomplete",
-                "this node's file lacks {names}"
-            );
+            // Log reference: This node lacks hooks, lookups or DNS keys that the cluster uses, so it avoids being the
+            // leader. Copy their tables and files from another node, and restart it.
+            tracing::warn!(event = "node_file_incomplete", "this node lacks {names}");
         }
         reported = missing;
 
@@ -97,7 +98,7 @@ pub(crate) async fn watch_missing(outbox: Outbox) {
             && *outbox.leading.borrow()
             && let Some(name) = better_leader(&outbox, reported.len())
         {
-            let reason = format!("the leader's file lacks {names}");
+            let reason = format!("the leader lacks {names}");
             outbox
                 .node
                 .replica()

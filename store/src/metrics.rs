@@ -197,6 +197,7 @@ impl HealthSampler {
         {
             let replica = self.node.replica().lock();
             process.add_problems(replica.node_file_warnings());
+            process.settings.clone_from(&replica.node_file.settings);
             process.missing_integrations = replica
                 .missing_integrations()
                 .and_then(|missing| missing.len().try_into().ok());

@@ -1,6 +1,6 @@
 //! `leasehold frontend -c FILE`.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use clap::Args;
@@ -30,7 +30,7 @@ pub(crate) fn run(command: &FrontendCommand) -> Result<(), Failure> {
 
     let runtime = runtime()?;
     let metrics = monitoring::listen(file.metrics.map(|metrics| metrics.listen))?;
-    let process_config = process_config(file)?;
+    let process_config = process_config(file, &command.config)?;
     let security = process_config.security.clone();
     let access =
         StoreAccess::new(process_config.stores.clone(), security.clone()).with_learned_members();
@@ -63,7 +63,8 @@ pub(crate) fn run(command: &FrontendCommand) -> Result<(), Failure> {
     running.shutdown().map(|_| ()).map_err(Failure::other)
 }
 
-fn process_config(file: FrontendFile) -> Result<FrontendConfig, Failure> {
+fn process_config(mut file: FrontendFile, path: &Path) -> Result<FrontendConfig, Failure> {
+    let shared_settings = file.prepare_shared_settings(path);
     let security = file
         .security
         .open()
@@ -82,6 +83,7 @@ fn process_config(file: FrontendFile) -> Result<FrontendConfig, Failure> {
         hash_key: None,
         overload: file.overload,
         leasequery: file.leasequery,
+        shared_settings,
     })
 }
 

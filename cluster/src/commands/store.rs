@@ -9,12 +9,15 @@ use std::sync::Arc;
 use clap::Args;
 use leasehold_common::exit::{ExitKind, Failure};
 use leasehold_http::server::{HttpConfig, Node, Stats};
-use leasehold_store::{RestoreFrom, StartError, StopReason, StoreHandle, StoreProcess};
+use leasehold_proto::v1::SharedSettings;
+use leasehold_store::{
+    RestoreFrom, StartError, StopReason, StoreConfig, StoreHandle, StoreProcess,
+};
 use leasehold_store_raft::OnDamage;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
 use super::signals;
-use crate::config::StoreFile;
+use crate::config::{StoreFile, shared};
 use crate::logging;
 use crate::monitoring::{self, Monitored, MonitoredStore};
 
@@ -68,7 +71,8 @@ pub(crate) fn run(command: &StoreCommand) -> Result<(), Failure> {
     }
 
     logging::init(file.log);
-    let mut process = file.process.clone();
+    let mut process = file.usable_process(&command.config);
+    let settings = process.shared_settings.clone();
     if command.rejoin {
         process.on_damage = OnDamage::Rejoin;
     }
@@ -110,7 +114,7 @@ pub(crate) fn run(command: &StoreCommand) -> Result<(), Failure> {
             Ok((monitored, metrics)) => tokio::select! {
                 () = signals::serve_until_signal(monitored, metrics) => StopReason::Requested,
                 reason = stopped => reason,
-                never = reload_on_hangup(hangups, &command.config, &file, &running) => never,
+                never = reload_on_hangup(hangups, &command.config, &file, settings, &running) => never,
             },
             Err(failure) => StopReason::Failed(failure.message),
         };
@@ -157,20 +161,20 @@ fn listen(
     Ok((Arc::new(monitored), metrics))
 }
 
-/// `started` is the file's content when the node started.
+/// `started` is the file's content when the node started, and `settings` is what it reported then.
 async fn reload_on_hangup(
     mut hangups: Signal,
     path: &Path,
     started: &StoreFile,
+    settings: Option<SharedSettings>,
     running: &StoreHandle,
 ) -> StopReason {
     while hangups.recv().await.is_some() {
         let file = StoreFile::load(path);
-        if let Err(error) = running.reload(
-            file.as_ref()
-                .map(|file| &file.process)
-                .map_err(ToString::to_string),
-        ) {
+        let process = file
+            .as_ref()
+            .map(|file| reloaded_process(file, path, settings.clone()));
+        if let Err(error) = running.reload(process.as_ref().map_err(ToString::to_string)) {
             // Log reference: The node file or a file that it names is invalid, so the previous hooks and lookups stay in
             // use. Correct it and reload again.
             tracing::error!(
@@ -201,6 +205,14 @@ async fn reload_on_hangup(
         }
     }
     std::future::pending().await
+}
+
+fn reloaded_process(file: &StoreFile, path: &Path, started: Option<SharedSettings>) -> StoreConfig {
+    let settings = started.zip(file.shared_settings(path));
+    StoreConfig {
+        shared_settings: settings.map(|(started, new)| shared::after_reload(started, new)),
+        ..file.process.clone()
+    }
 }
 
 fn serve_http(config: HttpConfig, running: &Arc<StoreHandle>) -> Result<Arc<Stats>, Failure> {

@@ -86,7 +86,7 @@ pub(super) fn check_locations(table: &Table<'_>, store: &StoreFile) {
     }
 }
 
-/// Warns about a history hash key or DNS keys that would prevent startup.
+/// Warns about keys, secrets and programs that the node cannot use.
 pub(super) fn check_secrets(root: &mut Table<'_>, store: &StoreFile) {
     let lines = store
         .process

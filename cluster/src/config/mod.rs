@@ -14,6 +14,7 @@ mod lints;
 mod lookups;
 mod monitoring;
 mod radius;
+pub(crate) mod shared;
 mod store;
 mod target;
 

@@ -24,7 +24,7 @@ use super::lookups::{self, LookupText};
 use super::monitoring::{LogConfig, MetricsConfig, read_log, read_metrics};
 
 /// The content of a store node's file.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq)]
 pub(crate) struct StoreFile {
     /// Settings that exist only on the command line are left at their defaults.
     pub(crate) process: StoreConfig,
@@ -177,6 +177,7 @@ fn read<'d>(mut root: Table<'d>, problems: &'d Problems<'d>) -> Option<StoreFile
         dns_keys,
         hooks,
         lookups,
+        shared_settings: None,
         restore: None,
     };
 

@@ -6,6 +6,7 @@ mod arguments;
 mod destination;
 mod local_admin;
 mod machine;
+mod settings;
 
 use std::net::Ipv6Addr;
 use std::path::Path;
@@ -151,35 +152,30 @@ fn join(command: &JoinCommand, to: &Destination<'_>) -> Result<(), Failure> {
     if !joined.viewer_certificate.is_empty() {
         to.install(Role::Viewer, &joined, &texts.profile(Role::Viewer))?;
     }
+    if file.exists() {
+        return to.install(role, &joined, "");
+    }
+
     let text = match role {
-        _ if file.exists() => String::new(),
         Role::Store => {
             if let Some(hint) = texts.http.login_hint(&address) {
                 output::eprint(hint);
             }
-            warn_of_missing(&joined, &file);
-            texts.store(&joined.name, &address)
+            let defaults = texts.store(&joined.name, &address);
+            settings::adopt(&defaults, joined.settings.as_ref(), role, &file)?
         }
-        Role::Frontend => frontend_file(command, to, &texts, &joined.name)?,
+        Role::Frontend => {
+            let defaults = frontend_file(command, to, &texts, &joined.name)?;
+            settings::adopt(&defaults, joined.settings.as_ref(), role, &file)?
+        }
         _ => texts.profile(role),
     };
-    to.install(role, &joined, &text)
-}
+    to.install(role, &joined, &text)?;
 
-/// The store does not hand out hooks and lookups, because they contain commands and secrets.
-fn warn_of_missing(joined: &v1::Joined, file: &Path) {
-    let hooks = joined.hooks.iter().map(|name| format!("hook {name}"));
-    let missing: Vec<_> = hooks
-        .chain(joined.lookups.iter().map(|name| format!("lookup {name}")))
-        .collect();
-    if !missing.is_empty() {
-        output::eprint(format_args!(
-            "warning: the cluster uses {}. Copy the tables to {} from another store node's file, together with the \
-             files that they name. Until then, this node leaves the leadership to others.",
-            output::sanitize(&missing.join(", ")),
-            file.display()
-        ));
+    if let Some(settings) = &joined.settings {
+        settings::report_remaining_steps(settings, role, &file);
     }
+    Ok(())
 }
 
 fn redeem(

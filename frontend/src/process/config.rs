@@ -7,6 +7,7 @@ use std::path::PathBuf;
 use leasehold_frontend_core::engine::Interface;
 use leasehold_model::network::Network;
 use leasehold_proto::types::{FrontendId, Prefix};
+use leasehold_proto::v1::SharedSettings;
 use leasehold_proto_grpc::tls::Security;
 use serde::Serialize;
 
@@ -44,6 +45,8 @@ pub struct FrontendConfig {
     pub overload: Overload,
     /// `None` disables leasequery.
     pub leasequery: Option<LeasequeryConfig>,
+    /// What the frontend reports of its file, for the leader to compare and to pass on to new frontends.
+    pub shared_settings: Option<SharedSettings>,
 }
 
 /// Which file is locked while the process runs.

@@ -157,6 +157,7 @@ impl FrontendProcess {
             cluster: config.cluster,
             stores: config.stores,
             security: config.security,
+            shared_settings: config.shared_settings,
             report: report_rx,
         };
         runtime.spawn(supervise_session(session_config, session_inbox, state));

@@ -319,6 +319,7 @@ fn outgoing_stream(
 ) -> impl Stream<Item = v1::FrontendMessage> + use<> {
     let security = config.security.clone();
     let report = config.report.clone();
+    let settings = config.shared_settings.clone();
     let mut process_due = Instant::now();
 
     ReceiverStream::new(queue).map(move |message| {
@@ -328,7 +329,7 @@ fn outgoing_stream(
             && Instant::now() >= process_due
         {
             process_due = Instant::now() + PROCESS_INFO_INTERVAL;
-            attach_process_info(heartbeat, &report, &security);
+            attach_process_info(heartbeat, &report, &security, settings.clone());
         }
         raw
     })
@@ -346,11 +347,12 @@ fn network_in(message: &FromStore) -> Option<&Arc<Network>> {
     }
 }
 
-/// Adds the process's version and certificate, and the packet thread's latest report, to a heartbeat.
+/// Adds the process's version, certificate and settings, and the packet thread's latest report, to a heartbeat.
 fn attach_process_info(
     heartbeat: &mut v1::Heartbeat,
     report: &watch::Receiver<v1::ProcessInfo>,
     security: &Security,
+    settings: Option<v1::SharedSettings>,
 ) {
     let v1::ProcessInfo {
         activity,
@@ -359,6 +361,7 @@ fn attach_process_info(
     } = report.borrow().clone();
     let own = v1::ProcessInfo {
         activity,
+        settings,
         ..process_info(security)
     };
     heartbeat.process.insert(own).add_problems(coded_problems);

@@ -1,7 +1,7 @@
 //! The session task's settings, and the state that it publishes.
 
 use leasehold_proto::types::{Epoch, FrontendId};
-use leasehold_proto::v1::ProcessInfo;
+use leasehold_proto::v1::{ProcessInfo, SharedSettings};
 use leasehold_proto_grpc::tls::Security;
 use tokio::sync::watch;
 
@@ -14,6 +14,8 @@ pub struct SessionConfig {
     /// advertises them.
     pub stores: Vec<String>,
     pub security: Security,
+    /// Sent with heartbeats.
+    pub shared_settings: Option<SharedSettings>,
     /// The packet thread's latest counters and problems, sent with heartbeats.
     pub report: watch::Receiver<ProcessInfo>,
 }

@@ -101,6 +101,14 @@ impl Url {
         self.0.scheme_str() == Some("https")
     }
 
+    /// The URL with only `/` after its host and port, which are no secret.
+    #[must_use]
+    pub fn origin(&self) -> String {
+        let scheme = self.0.scheme_str().unwrap_or_default();
+        let authority = self.0.authority().map_or("", |it| it.as_str());
+        format!("{scheme}://{authority}/")
+    }
+
     #[must_use]
     pub fn expose(&self) -> String {
         self.0.to_string()

@@ -1,5 +1,4 @@
-//! How the hooks and lookups in this node's file differ from the cluster's. Without a warning, that would show only after
-//! an election.
+//! Which of the cluster's hooks and lookups this node lacks. Without a warning, that would show only after an election.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -15,6 +14,7 @@ use super::lookups::SharedQueue;
 pub(crate) struct NodeFile {
     pub(crate) hooks: Vec<Arc<OwnHook>>,
     pub(crate) lookups: BTreeMap<String, SharedQueue>,
+    pub(crate) settings: Option<v1::SharedSettings>,
     /// The file could not be loaded at the last request.
     pub(crate) reload_failed: bool,
 }
@@ -31,18 +31,19 @@ impl NodeFile {
     pub(crate) fn hook(&self, name: &str) -> Option<&Arc<OwnHook>> {
         self.hooks.iter().find(|own| own.settings.name == name)
     }
+
+    /// The titles of the tables that are in the file, but off.
+    fn lacking_files(&self) -> impl Iterator<Item = String> {
+        let tables = self
+            .settings
+            .iter()
+            .flat_map(v1::SharedSettings::lacking_files);
+        tables.map(v1::SharedTable::title)
+    }
 }
 
 impl Replica {
-    pub(crate) fn hooks_in_use(&self) -> Vec<&str> {
-        self.machine
-            .hooks()
-            .iter()
-            .map(|(_, hook)| hook.settings.name.as_str())
-            .collect()
-    }
-
-    pub(crate) fn lookups_in_use(&self) -> BTreeSet<&str> {
+    fn lookups_in_use(&self) -> BTreeSet<&str> {
         let links = self
             .machine
             .network()
@@ -53,9 +54,11 @@ impl Replica {
             .collect()
     }
 
+    /// What the cluster uses, and this node's file has no table for.
     fn missing(&self) -> Vec<(WarningCode, String)> {
         let mut missing = Vec::new();
-        for name in self.hooks_in_use() {
+        for (_, hook) in self.machine.hooks().iter() {
+            let name = &hook.settings.name;
             if self.node_file.hook(name).is_none() {
                 missing.push((WarningCode::HookMisconfigured, format!("hook {name}")));
             }
@@ -66,13 +69,16 @@ impl Replica {
                 missing.push((WarningCode::LookupMisconfigured, format!("lookup {name}")));
             }
         }
+
+        missing.retain(|(_, name)| self.node_file.lacking_files().all(|title| title != *name));
         missing
     }
 
     /// `None` on a node that has just joined, and has no state to compare with.
     pub(crate) fn missing_integrations(&self) -> Option<Vec<String>> {
         self.machine.network()?;
-        Some(self.missing().into_iter().map(|(_, name)| name).collect())
+        let names = self.missing().into_iter().map(|(_, name)| name);
+        Some(names.chain(self.node_file.lacking_files()).collect())
     }
 
     pub(crate) fn node_file_warnings(&self) -> Vec<Warning> {
@@ -95,19 +101,6 @@ impl Replica {
             warnings.push(Warning::new(
                 code,
                 format!("{name} is missing from this node's file"),
-            ));
-        }
-
-        for own in &self.node_file.hooks {
-            let own = &own.settings;
-            let problem = match self.machine.hooks().named(&own.name) {
-                Some((_, hook)) if hook.settings == *own => continue,
-                Some(_) => "has other filters or another queue size than on the leader",
-                None => "is inactive because it is missing from the leader's file",
-            };
-            warnings.push(Warning::new(
-                WarningCode::HookMisconfigured,
-                format!("hook {} {problem}", own.name),
             ));
         }
         warnings

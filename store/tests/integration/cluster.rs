@@ -101,6 +101,7 @@ impl Cluster {
             dns_keys: None,
             hooks: Vec::new(),
             lookups: None,
+            shared_settings: None,
             bootstrap: true,
             bootstrap_until_unix_secs: None,
             cluster: "berlin".into(),

@@ -7,6 +7,7 @@ mod clients;
 mod clocks;
 mod joining;
 mod replacing;
+mod shared_settings;
 mod site;
 mod two_machines;
 

@@ -158,6 +158,11 @@ codes! {
     ClockWrong("clock_wrong", Action, Clocks, "clocks are wrong"):
         "run `timedatectl set-ntp true` there. If NTP is already on, check `timedatectl timesync-status` or \
          `chronyc sources`";
+    FileMissing("file_missing", Action, Warnings, "tables of node files are off because files are missing"):
+        "look for `file_missing` in that node's log. Copy those files from another node, and restart it";
+    SettingsDiffer("settings_differ", Action, Warnings, "settings differ between nodes"):
+        "make them the same in the node files, and restart the nodes that you changed, one at a time. [backup], \
+         [[hook]] and [[lookup]] need only `systemctl reload leasehold-store`";
     DnsUpdatesFailing("dns_updates_failing", Action, Warnings, "problems with DNS updates"):
         "run `leasehold names --unfinished` to see the DNS server's errors";
     HookEventsDropped("hook_events_dropped", Action, Warnings, "hooks have dropped events"):
@@ -217,6 +222,8 @@ impl From<WarningCode> for Code {
             WarningCode::DiskSlow => Self::DiskSlow,
             WarningCode::HistoryFailing => Self::HistoryFailing,
             WarningCode::BackupFailing => Self::BackupFailing,
+            WarningCode::SettingsDiffer => Self::SettingsDiffer,
+            WarningCode::FileMissing => Self::FileMissing,
             WarningCode::LinkLimit => Self::LinkLimit,
             WarningCode::DataLoss => Self::DataLoss,
             WarningCode::JournalUnavailable => Self::JournalUnavailable,

@@ -38,17 +38,18 @@ impl Finding {
 
     /// The problem and, below a summary, its first details. Text from other processes is escaped.
     pub fn description(&self) -> String {
+        // Unlike the details of other findings, each of these needs a different edit.
+        let shown = match self.code {
+            Code::SettingsDiffer | Code::FileMissing => self.details.len(),
+            _ => DETAILS_SHOWN,
+        };
+
         let mut lines = vec![brief(&self.problem)];
         if self.details.len() > 1 {
-            lines.extend(
-                self.details
-                    .iter()
-                    .take(DETAILS_SHOWN)
-                    .map(|detail| brief(detail)),
-            );
+            lines.extend(self.details.iter().take(shown).map(|detail| brief(detail)));
         }
-        if self.details.len() > DETAILS_SHOWN {
-            lines.push(format!("and {} more", self.details.len() - DETAILS_SHOWN));
+        if self.details.len() > shown {
+            lines.push(format!("and {} more", self.details.len() - shown));
         }
         lines.join("\n    ")
     }

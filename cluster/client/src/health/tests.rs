@@ -305,3 +305,12 @@ fn every_code_is_documented() {
         assert!(page.contains(&format!("`{}`", code.name())), "{code:?}");
     }
 }
+
+#[test]
+fn every_setting_that_differs_is_named() {
+    let mut cluster = healthy();
+    let differs = |key| Warning::new(WarningCode::SettingsDiffer, format!("key {key} differs"));
+    cluster.status.coded_warnings = (1..=5).map(differs).collect();
+
+    expect(&cluster, &[Code::SettingsDiffer], "key 5 differs");
+}

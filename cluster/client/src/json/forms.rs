@@ -110,6 +110,7 @@ pub(super) const HIDDEN: &[&str] = &[
     "ListRegistrationsAnswer.clock",
     "ListRegistrationsAnswer.cluster_time_ms",
     "NameRow.link",
+    "ProcessInfo.settings",
     "PoolInfo.first",
     "PoolInfo.last",
     "PoolInfo.link_name",

@@ -3,6 +3,7 @@
 mod encodings;
 mod mutations;
 mod released;
+mod shared;
 mod warnings;
 
 use std::path::Path;

@@ -19,6 +19,7 @@ fn config(stores: &[&str]) -> FrontendConfig {
     let stores = stores.iter().map(|address| (*address).to_owned());
     FrontendConfig {
         leasequery: None,
+        shared_settings: None,
         frontend: FrontendId::new("fe-a").unwrap(),
         cluster: "test".to_owned(),
         stores: stores.collect(),

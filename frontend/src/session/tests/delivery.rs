@@ -182,6 +182,7 @@ async fn bad_store_address_is_reported_while_connected() {
         cluster: "test".to_owned(),
         stores: stores.to_vec(),
         security: Security::InsecureLoopback,
+        shared_settings: None,
         report: watch::channel(Default::default()).1,
     };
     let connected = SessionState::Connected {

@@ -42,6 +42,7 @@ fn start_session(stores: &[String]) -> TestSession {
         cluster: "test".to_owned(),
         stores: stores.to_vec(),
         security: Security::InsecureLoopback,
+        shared_settings: None,
         report: watch::channel(Default::default()).1,
     };
     TestSession {

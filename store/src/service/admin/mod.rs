@@ -35,6 +35,7 @@ mod reservations;
 mod samples;
 mod scan;
 mod search;
+pub(crate) mod shared_settings;
 pub(crate) mod status;
 mod trace;
 mod unserved;

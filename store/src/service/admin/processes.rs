@@ -2,11 +2,12 @@
 
 use leasehold_proto::process::release_order;
 use leasehold_proto::types::FrontendId;
-use leasehold_proto::v1::{HeardProcess, Warning, WarningCode};
+use leasehold_proto::v1::{HeardProcess, ProcessInfo, Warning, WarningCode};
 use leasehold_proto_grpc::identity::Role;
 use leasehold_proto_grpc::process::unix_ms;
 
 use super::errors::name_list;
+use super::shared_settings;
 use super::view::Processes;
 use crate::replica::Replica;
 
@@ -31,7 +32,11 @@ pub(super) fn reachable(replica: &Replica, mut nodes: Processes, own: &str) -> V
         processes.into_iter().map(move |(name, info)| HeardProcess {
             role: role.to_string(),
             name,
-            info: Some(info),
+            // Viewers may not see the paths, servers and digests in the settings.
+            info: Some(ProcessInfo {
+                settings: None,
+                ..info
+            }),
         })
     };
     with_role(Role::Store, nodes)
@@ -54,6 +59,8 @@ pub(super) fn warnings(replica: &Replica, nodes: &Processes) -> Vec<Warning> {
     let mixed = mixed_releases(nodes, &frontends)
         .map(|text| Warning::new(WarningCode::UpgradeIncomplete, text));
     problems
+        .chain(shared_settings::warnings(nodes))
+        .chain(shared_settings::warnings(&frontends))
         .chain(mixed)
         .chain(outdated_frontends(replica))
         .collect()
@@ -120,7 +127,6 @@ fn mixed_releases(nodes: &Processes, frontends: &Processes) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use leasehold_proto::v1::ProcessInfo;
 
     #[test]
     fn mixed_release_warning_names_what_to_upgrade_next() {

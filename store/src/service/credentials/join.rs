@@ -14,6 +14,7 @@ use tokio::sync::mpsc;
 use tonic::Status;
 
 use super::{CredentialsService, invalid, refused, unix_secs};
+use crate::service::admin::shared_settings;
 use crate::service::audit::JoinAudit;
 use crate::service::members;
 
@@ -133,16 +134,8 @@ impl CredentialsService {
                 .map_err(|error| Status::failed_precondition(error.to_string()))
         };
 
-        let mut hooks = Vec::new();
-        let mut lookups = Vec::new();
-        if role == Role::Store {
-            let replica = self.admin.replica.lock();
-            hooks.extend(replica.hooks_in_use().into_iter().map(str::to_owned));
-            lookups.extend(replica.lookups_in_use().into_iter().map(str::to_owned));
-        }
         Ok(v1::Joined {
-            hooks,
-            lookups,
+            settings: self.settings_for(role),
             cluster: self.admin.cluster.clone(),
             name: name.to_owned(),
             certificate: sign(&identity, &key, lifetime_secs)?,
@@ -156,7 +149,30 @@ impl CredentialsService {
                 String::new()
             },
             cluster_files: Some(cluster_files),
+            ..Default::default()
         })
+    }
+
+    /// Prefers this node's settings for a store node, and those of a connected frontend for a frontend.
+    fn settings_for(&self, role: Role) -> Option<v1::SharedSettings> {
+        match role {
+            Role::Store => {
+                let nodes = self.admin.node.processes();
+                let own = self.admin.replica.lock().node_file.settings.clone();
+                let others = nodes.values().flat_map(|process| &process.settings);
+                shared_settings::for_new_node(own.iter().chain(others))
+            }
+            Role::Frontend => {
+                let replica = self.admin.replica.lock();
+                let mut frontends = Vec::from_iter(&replica.frontend_processes);
+                frontends.sort_by_key(|(name, _)| !replica.manager.is_connected(name));
+                let reports = frontends
+                    .into_iter()
+                    .flat_map(|(_, process)| &process.settings);
+                shared_settings::for_new_node(reports)
+            }
+            Role::Admin | Role::Operator | Role::Viewer => None,
+        }
     }
 
     /// Refuses a store node whose name or address belongs to another member.
