@@ -223,6 +223,10 @@ impl AuditedCall {
 
     /// Sets the hosts that are recorded with the result.
     pub(crate) fn set_previous_hosts<'h>(&mut self, hosts: impl Iterator<Item = &'h Host>) {
+        if !self.replica.lock().machine.records_previous_hosts() {
+            return;
+        }
+
         let hosts = Vec::from_iter(hosts.map(v1::Host::from));
         self.record.previous_host_count = u32::try_from(hosts.len()).unwrap_or(u32::MAX);
 

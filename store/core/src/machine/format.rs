@@ -146,6 +146,8 @@ rules_since! { 6:
 rules_since! { 7:
     /// A version of the network records whether it is an edit or comes from a file.
     records_origins,
+    /// An audit record has the hosts that its request changed or removed.
+    records_previous_hosts,
     /// No PTR record is removed for a lease whose DNS name belongs to someone else.
     spares_taken_names,
 }

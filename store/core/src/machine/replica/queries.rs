@@ -552,6 +552,12 @@ impl Machine {
         self.cluster.format.records_origins()
     }
 
+    /// Whether every store node keeps the previous hosts of an audit record. Until then, entries must not have any.
+    #[must_use]
+    pub fn records_previous_hosts(&self) -> bool {
+        self.cluster.format.records_previous_hosts()
+    }
+
     /// The kept versions by number, oldest first, each with who applied it.
     pub fn versions(&self) -> impl DoubleEndedIterator<Item = (u64, v1::VersionNote)> {
         self.cluster
