@@ -1,11 +1,16 @@
 //! Turns the bytes of a file or a request body into text. Every reader of files that people edit starts here.
 
 use std::borrow::Cow;
+use std::fs::File;
+use std::io;
 use std::path::Path;
-use std::{fs, io};
 
 use encoding_rs::UTF_8;
 
+use crate::files::read_limited;
+
+/// The limit for certificates, keys and revocation lists.
+pub const PEM_LEN_MAX: u64 = 64 << 20;
 const BYTE_ORDER_MARK: char = '\u{feff}';
 
 /// Why bytes are not text. The messages quote nothing, because a file may hold a secret (SEC-07).
@@ -64,7 +69,8 @@ pub fn decode(bytes: &[u8]) -> Result<Decoded<'_>, DecodeError> {
 
 /// Reads a file whose items are ASCII, such as PEM, so that invalid UTF-8 matters only where its parser rejects it.
 pub fn read_lossy(path: &Path) -> io::Result<String> {
-    Ok(decode(&fs::read(path)?)?.text.into_owned())
+    let bytes = read_limited(File::open(path)?, PEM_LEN_MAX)?;
+    Ok(decode(&bytes)?.text.into_owned())
 }
 
 fn invalid(text: &str, encoding: &'static str) -> DecodeError {

@@ -1,9 +1,10 @@
 //! Reads the files that hold secrets and certificates.
 
 use std::fs::File;
-use std::io::Read;
+use std::io::ErrorKind;
 use std::path::Path;
 
+use leasehold_proto_grpc::files::read_limited;
 use leasehold_proto_grpc::text::{self, DecodeError};
 
 const FILE_LEN_MAX: u64 = 1 << 20;
@@ -30,16 +31,13 @@ fn not_text(file: &Path, error: &DecodeError) -> String {
 }
 
 fn read(file: &Path) -> Result<Vec<u8>, String> {
-    let mut bytes = Vec::new();
-    match File::open(file).and_then(|opened| opened.take(FILE_LEN_MAX + 1).read_to_end(&mut bytes))
-    {
-        Err(error) => Err(format!("cannot read {}: {error}", file.display())),
-        Ok(len) if len as u64 > FILE_LEN_MAX => Err(format!(
-            "{} is larger than 1 MiB; check the path",
-            file.display()
-        )),
-        Ok(_) => Ok(bytes),
-    }
+    let read = File::open(file).and_then(|opened| read_limited(opened, FILE_LEN_MAX));
+    read.map_err(|error| match error.kind() {
+        ErrorKind::FileTooLarge => {
+            format!("{} is larger than 1 MiB; check the path", file.display())
+        }
+        _ => format!("cannot read {}: {error}", file.display()),
+    })
 }
 
 #[cfg(test)]

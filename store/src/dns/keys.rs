@@ -1,13 +1,15 @@
 //! Reads TSIG keys in the format of BIND's `tsig-keygen`. Errors never quote the file's contents.
 
 use std::collections::BTreeMap;
-use std::io::Read;
+use std::fs::File;
+use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use hickory_proto::rr::rdata::tsig::TsigAlgorithm;
 use hickory_proto::rr::{Name, TSigner};
 use leasehold_proto::time::LocalTime;
+use leasehold_proto_grpc::files::read_limited;
 use leasehold_proto_grpc::text;
 
 use crate::clock;
@@ -42,21 +44,14 @@ impl Keys {
             why,
         };
 
-        let mut bytes = Vec::new();
-        let read = std::fs::File::open(file)
-            .and_then(|opened| opened.take(FILE_LEN_MAX + 1).read_to_end(&mut bytes));
-        match read {
-            Err(why) => {
-                return Err(error(
-                    None,
-                    format!("cannot read the TSIG keys for DNS updates: {why}"),
-                ));
-            }
-            Ok(len) if len as u64 > FILE_LEN_MAX => {
-                return Err(error(None, format!("is larger than 1 MiB: {FORMAT_HINT}")));
-            }
-            Ok(_) => {}
-        }
+        let read = File::open(file).and_then(|opened| read_limited(opened, FILE_LEN_MAX));
+        let bytes = read.map_err(|why| match why.kind() {
+            ErrorKind::FileTooLarge => error(None, format!("is larger than 1 MiB: {FORMAT_HINT}")),
+            _ => error(
+                None,
+                format!("cannot read the TSIG keys for DNS updates: {why}"),
+            ),
+        })?;
 
         let decoded = text::decode(&bytes).map_err(|why| error(None, why.to_string()))?;
         Self::parse(&decoded.text).map_err(|(line, why)| error(Some(line), why.to_owned()))

@@ -1,6 +1,6 @@
 //! Writes changes as lines of JSON, to a file or to syslog.
 
-use std::fs::OpenOptions;
+use std::fs::{File, OpenOptions};
 use std::io::{self, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::os::unix::net::UnixDatagram;
@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use hmac::{Hmac, Mac};
 use leasehold_proto::v1::Change;
+use leasehold_proto_grpc::files::read_limited;
 use leasehold_proto_grpc::text::{self, Decoded};
 use leasehold_store_formats::history::ChangeView;
 use sha2::Sha256;
@@ -20,6 +21,7 @@ const SYSLOG_HEAD: &[u8] = b"<134>leasehold-history: ";
 const SYSLOG_TIMEOUT: Duration = Duration::from_secs(1);
 /// A shorter secret could be guessed.
 const KEY_LEN_MIN: usize = 16;
+const KEY_LEN_MAX: u64 = 1 << 20;
 
 pub(super) struct LineWriter {
     to: LinesTarget,
@@ -105,7 +107,8 @@ fn read_key(path: &Path) -> Result<Hmac<Sha256>, HistoryError> {
         path: path.to_owned(),
         detail,
     };
-    let bytes = std::fs::read(path).map_err(|error| unusable(error.to_string()))?;
+    let read = File::open(path).and_then(|file| read_limited(file, KEY_LEN_MAX));
+    let bytes = read.map_err(|error| unusable(error.to_string()))?;
     let text = text::decode(&bytes).and_then(Decoded::exact);
 
     let secret = text

@@ -5,9 +5,11 @@
 
 use std::cell::{OnceCell, RefCell};
 use std::fs::File;
-use std::io::Read;
+use std::io::{ErrorKind, Read};
+use std::os::fd::AsFd;
 use std::path::{Path, PathBuf};
 
+use leasehold_proto_grpc::files::read_limited;
 use leasehold_proto_grpc::text::{self, DecodeError};
 
 use crate::error::{ConfigError, ConfigErrors};
@@ -90,18 +92,17 @@ impl Source {
         }
     }
 
-    fn read_from(path: &Path, file: std::io::Result<impl Read>) -> Result<Self, ConfigErrors> {
-        let mut bytes = Vec::new();
-
-        // One byte more than the limit shows that the file exceeds it.
-        let read = file.and_then(|file| file.take(BYTES_MAX + 1).read_to_end(&mut bytes));
-        let decoded = match read {
-            Err(error) => Err(format!("cannot read the file: {error}")),
-            Ok(len) if len as u64 > BYTES_MAX => Err(format!(
+    fn read_from(
+        path: &Path,
+        file: std::io::Result<impl Read + AsFd>,
+    ) -> Result<Self, ConfigErrors> {
+        let decoded = match file.and_then(|file| read_limited(file, BYTES_MAX)) {
+            Err(error) if error.kind() == ErrorKind::FileTooLarge => Err(format!(
                 "the file exceeds the {} MiB limit for configuration files",
                 BYTES_MAX >> 20
             )),
-            Ok(_) => Self::decode(path, &bytes).map_err(|error| error.to_string()),
+            Err(error) => Err(format!("cannot read the file: {error}")),
+            Ok(bytes) => Self::decode(path, &bytes).map_err(|error| error.to_string()),
         };
 
         let source = decoded.map_err(|message| ConfigErrors::for_file(path, message))?;

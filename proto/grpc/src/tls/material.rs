@@ -5,7 +5,6 @@
 //! expired local certificate is loaded, and left for peers to reject.
 
 use std::fs::File;
-use std::io::Read;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -374,10 +373,9 @@ pub(super) fn load_key(
         path: path.to_owned(),
         source,
     };
-    let mut file = File::open(path).map_err(failed)?;
+    let file = File::open(path).map_err(failed)?;
     let mode = file.metadata().map_err(failed)?.permissions().mode() & 0o777;
-    let mut bytes = Vec::new();
-    file.read_to_end(&mut bytes).map_err(failed)?;
+    let bytes = crate::files::read_limited(file, text::PEM_LEN_MAX).map_err(failed)?;
 
     let decoded = text::decode(&bytes).map_err(|error| failed(error.into()))?;
     let text = decoded.text.as_bytes();
