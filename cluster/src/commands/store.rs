@@ -5,18 +5,24 @@ use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Arc;
+use std::time::Duration;
 
 use clap::Args;
 use leasehold_common::exit::{ExitKind, Failure};
+use leasehold_config::ConfigErrors;
 use leasehold_http::server::{HttpConfig, Node, Stats};
 use leasehold_store::{RestoreFrom, StartError, StopReason, StoreHandle, StoreProcess};
 use leasehold_store_raft::OnDamage;
 use tokio::signal::unix::{Signal, SignalKind, signal};
+use tokio::task::spawn_blocking;
 
 use super::signals;
 use crate::config::StoreFile;
 use crate::logging;
 use crate::monitoring::{self, Monitored, MonitoredStore};
+
+/// How long a stopped node waits for background work, such as a backup on a mount that hangs.
+const EXIT_GRACE: Duration = Duration::from_secs(2);
 
 /// Arguments of `leasehold store`.
 #[derive(Args, Debug)]
@@ -85,7 +91,7 @@ pub(crate) fn run(command: &StoreCommand) -> Result<(), Failure> {
         .build()
         .map_err(|error| Failure::other(format!("cannot start the runtime: {error}")))?;
 
-    runtime.block_on(async {
+    let result = runtime.block_on(async {
         let hangups = signal(SignalKind::hangup())
             .map_err(|error| Failure::other(format!("cannot handle SIGHUP: {error}")))?;
         let running = Arc::new(
@@ -136,7 +142,10 @@ pub(crate) fn run(command: &StoreCommand) -> Result<(), Failure> {
                 Err(Failure::other(message))
             }
         }
-    })
+    });
+
+    runtime.shutdown_timeout(EXIT_GRACE);
+    result
 }
 
 /// Opens the metrics port and starts the HTTP API, if they are configured.
@@ -162,15 +171,11 @@ async fn reload_on_hangup(
     mut hangups: Signal,
     path: &Path,
     started: &StoreFile,
-    running: &StoreHandle,
+    running: &Arc<StoreHandle>,
 ) -> StopReason {
     while hangups.recv().await.is_some() {
         let file = StoreFile::load(path);
-        if let Err(error) = running.reload(
-            file.as_ref()
-                .map(|file| &file.process)
-                .map_err(ToString::to_string),
-        ) {
+        if let Err(error) = reload(running, &file).await {
             // Log reference: The node file or a file that it names is invalid, so the previous hooks and lookups stay in
             // use. Correct it and reload again.
             tracing::error!(
@@ -201,6 +206,21 @@ async fn reload_on_hangup(
         }
     }
     std::future::pending().await
+}
+
+/// Runs on another thread, because it looks at paths that may hang, and signals must still be handled.
+async fn reload(
+    running: &Arc<StoreHandle>,
+    file: &Result<StoreFile, ConfigErrors>,
+) -> Result<(), String> {
+    let running = Arc::clone(running);
+    let config = match file {
+        Ok(file) => Ok(file.process.clone()),
+        Err(errors) => Err(errors.to_string()),
+    };
+
+    let reloading = spawn_blocking(move || running.reload(config.as_ref().map_err(String::clone)));
+    reloading.await.map_err(|error| error.to_string())?
 }
 
 fn serve_http(config: HttpConfig, running: &Arc<StoreHandle>) -> Result<Arc<Stats>, Failure> {
