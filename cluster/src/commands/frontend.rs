@@ -1,5 +1,7 @@
 //! `leasehold frontend -c FILE`.
 
+use std::fs::DirBuilder;
+use std::os::unix::fs::DirBuilderExt;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -76,13 +78,28 @@ fn process_config(file: FrontendFile) -> Result<FrontendConfig, Failure> {
         interfaces: file.interfaces,
         security,
         status_socket: file.status_socket,
-        lock_file: file.lock_file.map_or(LockFile::Default, LockFile::At),
+        lock_file: lock_file(file.lock_file, file.data)?,
         journal: file.journal,
         working_set: file.working_set,
         hash_key: None,
         overload: file.overload,
         leasequery: file.leasequery,
     })
+}
+
+fn lock_file(file: Option<PathBuf>, data: Option<PathBuf>) -> Result<LockFile, Failure> {
+    let (None, Some(dir)) = (&file, data) else {
+        return Ok(file.map_or(LockFile::Default, LockFile::At));
+    };
+
+    let created = DirBuilder::new().recursive(true).mode(0o700).create(&dir);
+    created.map_err(|error| {
+        Failure::other(format!(
+            "cannot create {}: {error}; change `data`",
+            dir.display()
+        ))
+    })?;
+    Ok(LockFile::At(dir.join("lock")))
 }
 
 /// A wrong certificate or address is a configuration error; a port in use is not.

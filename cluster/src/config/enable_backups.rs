@@ -9,7 +9,7 @@ use leasehold_config::{ConfigErrors, PACKAGE_DIR};
 use leasehold_proto_grpc::files;
 
 use super::StoreFile;
-use crate::setup::node_files::{PACKAGE_BACKUPS, backup_table};
+use crate::setup::node_files::{backup_dir, backup_table};
 use crate::setup::services;
 
 pub(super) fn run(file: &Path) -> Result<(), Failure> {
@@ -29,11 +29,7 @@ pub(super) fn run(file: &Path) -> Result<(), Failure> {
     }
 
     let is_packaged = std::path::absolute(file).is_ok_and(|path| path.starts_with(PACKAGE_DIR));
-    let dir = if is_packaged {
-        PACKAGE_BACKUPS
-    } else {
-        "backups"
-    };
+    let dir = backup_dir(is_packaged);
     let text = format!("{}\n{}", source.text.trim_end(), backup_table(dir));
     StoreFile::from_source(&Source::new(file, &text)).map_err(invalid)?;
     files::replace(file, &text)

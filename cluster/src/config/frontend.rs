@@ -39,6 +39,8 @@ pub(crate) struct FrontendFile {
     pub(crate) listen: SocketAddrV6,
     /// The socket for `leasehold frontend-status`. Disabled if `None`.
     pub(crate) status_socket: Option<PathBuf>,
+    /// The directory for the lock file and the journal, unless `lock_file` is set.
+    pub(crate) data: Option<PathBuf>,
     /// Locked while the frontend runs, so that a restarted frontend can prove that its predecessor has terminated.
     /// Defaults to a file in `/run/lock` or another location that outlives the process.
     pub(crate) lock_file: Option<PathBuf>,
@@ -85,6 +87,7 @@ impl FrontendFile {
                 listen_address: *self.listen.ip(),
                 listen_port: self.listen.port(),
                 status_socket: self.status_socket.as_deref(),
+                data: self.data.as_deref(),
                 lock_file: self.lock_file.as_deref(),
                 journal: self.journal,
                 working_set: self.working_set,
@@ -138,10 +141,12 @@ fn read<'d>(mut root: Table<'d>, problems: &'d Problems<'d>) -> Option<FrontendF
     let port = frontend.number("listen_port", 1, u64::from(u16::MAX));
     let address = frontend.parsed("listen_address", parse_listen_address);
 
-    let lock_file = frontend.parsed("lock_file", |text| match text {
+    let path = |text: &str| match text {
         "" => Err("must not be empty; specify a path or omit the key".to_owned()),
         text => Ok(problems.source.resolve(text)),
-    });
+    };
+    let data = frontend.parsed("data", path);
+    let lock_file = frontend.parsed("lock_file", path);
     let journal = frontend.bool("journal").is_none_or(|journal| journal.value);
     let working_set = frontend.bool("working_set").is_none_or(|set| set.value);
     let status_socket = frontend.parsed("status_socket", |text| socket_path(problems.source, text));
@@ -196,6 +201,7 @@ fn read<'d>(mut root: Table<'d>, problems: &'d Problems<'d>) -> Option<FrontendF
             0,
         ),
         status_socket: status_socket.map(|path| path.value),
+        data: data.map(|path| path.value),
         lock_file: lock_file.map(|path| path.value),
         journal,
         working_set,
@@ -335,6 +341,8 @@ struct FrontendTableText<'c> {
     listen_port: u16,
     #[serde(skip_serializing_if = "Option::is_none")]
     status_socket: Option<&'c Path>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    data: Option<&'c Path>,
     #[serde(skip_serializing_if = "Option::is_none")]
     lock_file: Option<&'c Path>,
     journal: bool,

@@ -102,6 +102,11 @@ pub(super) fn write(site: &Site, dir: &Path, packaged: bool) -> Result<(), Failu
 
     let attached = site.interface.clone().map(|name| (name, "lan".to_owned()));
     for node in &site.frontends {
+        // The files for another machine are copied to its package's directory.
+        let texts = NodeFiles {
+            is_packaged: packaged || node.host.is_some(),
+            ..texts
+        };
         write_node(
             node,
             Role::Frontend,

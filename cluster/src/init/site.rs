@@ -167,7 +167,7 @@ impl Site {
         let login = login.map_or_else(String::new, |hint| format!("\n{hint}"));
         format!(
             "Wrote the files for cluster `{}` to directory `{}`:
-  store nodes   {} (lease history is kept for 90 days)
+  store nodes   {} (hourly backups; lease history is kept for 90 days)
   frontends     {}
   network.toml  network file for link {}
   admin.toml    your administrator profile

@@ -152,3 +152,16 @@ fn prompts_again_after_invalid_input() {
         .is_err()
     );
 }
+
+#[test]
+fn a_site_in_its_own_directory_keeps_backups_and_the_journal_there() {
+    let dir = tempfile::tempdir().unwrap();
+    init(dir.path(), "--prefix 2001:db8::/64").unwrap();
+
+    let store = crate::config::StoreFile::load(&dir.path().join("store.toml")).unwrap();
+    let backup = store.process.backup.unwrap();
+    assert!(backup.history && backup.dir.starts_with(dir.path()));
+
+    let frontend = crate::config::FrontendFile::load(&dir.path().join("frontend.toml")).unwrap();
+    assert!(frontend.data.unwrap().starts_with(dir.path()));
+}

@@ -16,7 +16,7 @@ use super::address::{HttpListen, listen_address};
 const STORE_METRICS_PORT: u16 = 9547;
 const FRONTEND_METRICS_PORT: u16 = 9548;
 /// A `StateDirectory` of the store's unit.
-pub(crate) const PACKAGE_BACKUPS: &str = "/var/lib/leasehold-backups";
+const PACKAGE_BACKUPS: &str = "/var/lib/leasehold-backups";
 
 pub(crate) struct NodeFiles<'a> {
     pub(crate) cluster: &'a str,
@@ -51,7 +51,6 @@ impl NodeFiles<'_> {
         let first_start = self.bootstrap_until.map(|time| {
             format!("# Until then, the nodes create their first cluster by themselves.\nbootstrap_until = \"{time:.0}\"\n")
         });
-        let backup = self.is_packaged.then(|| backup_table(PACKAGE_BACKUPS));
 
         format!(
             "[store]\nname = \"{name}\"\ncluster = \"{}\"\ndata = \"{data}\"\nlisten = \"{}\"\n\
@@ -63,7 +62,7 @@ impl NodeFiles<'_> {
             listen_address(address),
             first_start.unwrap_or_default(),
             nodes.collect::<String>(),
-            backup.unwrap_or_default(),
+            backup_table(backup_dir(self.is_packaged)),
             http.unwrap_or_default(),
             self.metrics_and_log(STORE_METRICS_PORT),
             self.tls(Role::Store)
@@ -86,6 +85,8 @@ impl NodeFiles<'_> {
             text += &format!(
                 "status_socket = \"{PACKAGE_STATUS_SOCKET}\"\nlock_file = \"/var/lib/leasehold-frontend/lock\"\n"
             );
+        } else {
+            text += "data = \"frontend-data\"\n";
         }
 
         for (interface, link) in attached {
@@ -156,6 +157,14 @@ impl NodeFiles<'_> {
             } else {
                 ""
             }
+    }
+}
+
+pub(crate) fn backup_dir(is_packaged: bool) -> &'static str {
+    if is_packaged {
+        PACKAGE_BACKUPS
+    } else {
+        "backups"
     }
 }
 
