@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use leasehold_proto::v1::{HistoryPage, ListChangesRequest, TimeSpan};
 use leasehold_proto_grpc::services::admin_client::AdminClient;
-use leasehold_store_formats::export::Reader;
+use leasehold_store_formats::export::{HistoryFile, HistoryPages};
 use leasehold_store_raft::{Connector, MAX_MESSAGE_BYTES, NodeAddress, RaftNode};
 use tokio::task::spawn_blocking;
 use tokio::time::{sleep, timeout};
@@ -99,6 +99,7 @@ async fn fetch(
             changes: page.changes,
             complete,
             outages: page.outages,
+            limited: page.limited,
         };
         spawn_blocking(move || history.backfill(records)).await??;
 
@@ -135,13 +136,15 @@ fn merge_backup(
     backup: &Path,
 ) -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
     // An unusable state is reported by the restore itself.
-    let Some(mut reader) = Reader::open(backup, drop).ok().filter(Reader::has_history) else {
+    let files = HistoryFile::of_backup(backup).unwrap_or_default();
+    if files.is_empty() {
         return Ok(());
-    };
+    }
     let history = history.ok_or("`keep` is not set under [history] in the node file")?;
 
     let mut changes = 0;
-    while let Some(page) = reader.next_page()? {
+    for page in HistoryPages::new(files) {
+        let page = page?;
         changes += page.changes.len();
         history.backfill(page)?;
         std::thread::sleep(PAGE_PAUSE);

@@ -48,8 +48,9 @@ pub(super) fn read(
     let copies = table.number("copies", 1, COPIES_MAX);
     let copies = copies.and_then(|copies| copies.value.try_into().ok());
 
-    let history = table.bool("history").filter(|wanted| wanted.value);
+    let history = table.bool("history");
     if let Some(history) = &history
+        && history.value
         && !has_history
     {
         table.problem(history.at, "history", "requires a [history] table");
@@ -60,7 +61,7 @@ pub(super) fn read(
         dir: dir?.value,
         every: every.map_or(EVERY_DEFAULT, |every| every.value),
         copies: copies.unwrap_or(COPIES_DEFAULT),
-        history: history.is_some(),
+        history: history.map_or(has_history, |history| history.value),
     })
 }
 

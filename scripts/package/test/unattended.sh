@@ -36,7 +36,7 @@ scheduled_backups() {
     # A node file may have no [backup] table.
     reload_with '/^# Scheduled backups/,/^copies/d'
     within 30 "a reload ends the schedule" has_no_schedule
-    on a "rm $backups/*"
+    on a "rm -r $backups/*"
     page a guides/recovery "Schedule backups" 1
     within 30 "one command starts it on an existing site" backup_has_lease
     within 30 "its age is a metric" has_metric store_backup_age_seconds
@@ -53,8 +53,8 @@ full_backup_disk() {
         mount -t tmpfs -o size=10m none $backups
         systemctl start leasehold-store"
     within 30 "backups go to the small disk" backup_has_lease
-    on a "fallocate -l 9m $backups/filler"
-    within 30 "they stop before it is full" on a "leasehold status --check | grep 'would leave less than'"
+    on a "cat /dev/zero >$backups/filler || true"
+    within 30 "they fail when it is full" on a "leasehold status --check | grep 'scheduled backup failed'"
     check "the newest is kept" backup_has_lease
     on a "rm $backups/filler"
     within 30 "they resume" has_metric 'health_findings{code="backup_failing",severity="action"} 0'

@@ -2,7 +2,9 @@
 
 mod content;
 mod directory;
+mod history;
 mod schedule;
+mod space;
 
 use std::io;
 use std::path::PathBuf;
@@ -11,6 +13,8 @@ use std::time::Duration;
 use leasehold_store_formats::export::ExportError;
 
 pub(crate) use content::encode;
+#[cfg(test)]
+pub(crate) use history::HistoryBackup;
 pub use schedule::BackupHealth;
 pub(crate) use schedule::Schedule;
 
@@ -21,7 +25,7 @@ pub struct BackupConfig {
     pub every: Duration,
     /// How many backups are kept.
     pub copies: usize,
-    /// Whether they include the lease history.
+    /// Whether the lease history is copied to the directory too.
     pub history: bool,
 }
 
@@ -35,8 +39,16 @@ pub(crate) enum BackupError {
     Read(String),
     #[error("{}: {source}", path.display())]
     Directory { path: PathBuf, source: io::Error },
-    #[error("it would leave less than {} MiB free on the disk of {}", reserve >> 20, dir.display())]
-    NoSpace { dir: PathBuf, reserve: u64 },
+    #[error("the disk of {} is too full; free up space, or choose another `folder`", dir.display())]
+    NoSpace { dir: PathBuf },
+    #[error("the leases were saved, but not their history: {0}")]
+    History(Box<Self>),
     #[error(transparent)]
     File(#[from] ExportError),
+}
+
+impl BackupError {
+    fn unreadable(error: impl std::error::Error) -> Self {
+        Self::Read(error.to_string())
+    }
 }

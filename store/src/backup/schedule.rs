@@ -2,26 +2,29 @@
 //!
 //! The directory is the only record of earlier backups, so a restart neither repeats nor postpones one.
 
+use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use jiff::Timestamp;
 use leasehold_proto::time::format_millis;
 use leasehold_proto::types::ClusterId;
+use leasehold_proto::v1::ExportHeader;
 use leasehold_store_formats::export::Draft;
 use leasehold_store_raft::RaftNode;
 use parking_lot::Mutex;
+use tokio::task::spawn_blocking;
 use tokio_util::sync::CancellationToken;
 
 use super::directory::Directory;
-use super::{BackupConfig, BackupError, encode};
+use super::history::HistoryBackup;
+use super::{BackupConfig, BackupError, encode, space};
+use crate::clock;
 use crate::config::StoreConfig;
 use crate::replica::Replica;
 
 const POLL: Duration = Duration::from_secs(1);
 const RETRY: Duration = Duration::from_secs(300);
-/// Syncing a whole backup at once could stall the Raft log on the same disk.
-const SYNC_BYTES: usize = 4 << 20;
 
 /// The state of a node's scheduled backups.
 #[derive(Debug, Clone)]
@@ -45,6 +48,8 @@ struct State {
     /// Since when this process has had a schedule and something to back up.
     since: Instant,
     newest: Option<Timestamp>,
+    /// When this process took its last backup, or started. A clock that is set back must not postpone the next.
+    last_taken: Instant,
     /// Why the last attempt failed.
     error: Option<String>,
     retry_at: Instant,
@@ -60,6 +65,7 @@ impl Schedule {
             config: config.backup.clone(),
             since: Instant::now(),
             newest: None,
+            last_taken: Instant::now(),
             error: None,
             retry_at: Instant::now(),
         };
@@ -116,13 +122,30 @@ impl Schedule {
             if let Some(config) = config
                 && let Some(cluster) = self.configured_cluster().await
             {
+                let dir = config.dir.clone();
                 let schedule = Arc::clone(&self);
-                tokio::task::spawn_blocking(move || schedule.take_if_due(&config, cluster))
-                    .await
-                    .ok();
+                tokio::select! {
+                    _ = spawn_blocking(move || schedule.take_if_due(&config, cluster)) => {}
+                    // The old directory may be on a mount that hangs.
+                    () = self.moved_from(&dir) => {}
+                }
             } else {
                 self.state.lock().since = Instant::now();
             }
+            tokio::time::sleep(POLL).await;
+        }
+    }
+
+    /// Waits until a reload has chosen another directory, or none.
+    async fn moved_from(&self, dir: &Path) {
+        let is_current = || {
+            self.state
+                .lock()
+                .config
+                .as_ref()
+                .is_some_and(|now| now.dir == dir)
+        };
+        while is_current() {
             tokio::time::sleep(POLL).await;
         }
     }
@@ -135,7 +158,8 @@ impl Schedule {
         let newest = dir.newest(cluster);
         self.state.lock().newest = newest;
 
-        let is_fresh = newest.is_some_and(|taken| age_of(taken) < config.every);
+        let is_fresh = newest.is_some_and(|taken| age_of(taken) < config.every)
+            && self.state.lock().last_taken.elapsed() < config.every;
         // A node that is cut off would save old data under a new date.
         if is_fresh
             || Instant::now() < self.state.lock().retry_at
@@ -187,30 +211,50 @@ impl Schedule {
         let file = dir.file(taken, cluster);
         let mut draft = Draft::for_backup(&file)?;
 
-        let history = self.node.replica().lock().history.clone();
-        let history = history.as_deref().filter(|_| config.history);
-        let mut unsynced = 0;
-        encode(&self.node, history, &mut |bytes| {
+        let header = encode(&self.node, None, &mut |bytes| {
             if self.stop.is_cancelled() {
                 return Err(BackupError::Stopped);
             }
-            dir.make_room(bytes.len() as u64)?;
             draft.append(bytes)?;
-
-            unsynced += bytes.len();
-            if unsynced >= SYNC_BYTES {
-                unsynced = 0;
-                draft.sync()?;
-            }
-            Ok(())
+            space::require_room(dir.path, draft.written())
         })?;
+
+        // Whoever sees the backup must find its history too. But the leases are saved even if that fails.
+        let copied = self.copy_history(config, &header);
 
         // Loading the rows, as `backup --check` does, would double the node's memory.
         draft.reread_and_persist()?;
-        self.state.lock().newest = Some(taken);
+        let mut state = self.state.lock();
+        state.newest = Some(taken);
+        state.last_taken = Instant::now();
+        drop(state);
         tracing::info!(event = "backup_written", file = %file.display(), "wrote and verified the scheduled backup");
 
-        dir.rotate(config.copies)
+        dir.rotate(&file, &header, config.copies, space::of(dir.path))?;
+        copied
+    }
+
+    fn copy_history(
+        &self,
+        config: &BackupConfig,
+        header: &ExportHeader,
+    ) -> Result<(), BackupError> {
+        let history = self.node.replica().lock().history.clone();
+        let Some(history) = history.filter(|_| config.history) else {
+            return Ok(());
+        };
+
+        let backup = HistoryBackup {
+            history: &history,
+            dir: &config.dir,
+            node: &self.name,
+            header,
+            stop: &self.stop,
+        };
+        match backup.update(clock::unix_ms()) {
+            Err(error) if !self.stop.is_cancelled() => Err(BackupError::History(error.into())),
+            _ => Ok(()),
+        }
     }
 }
 

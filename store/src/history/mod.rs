@@ -6,16 +6,18 @@
 //!
 //! A failure to write the history never stops the node.
 
+mod churn;
 mod config;
 mod disk;
 mod lines;
 mod recorder;
-pub(crate) mod spans;
 #[cfg(test)]
 mod tests;
 
 pub use config::{HistoryConfig, HistoryError, LinesConfig, LinesTarget};
+pub(crate) use disk::DAY_MS;
 pub(crate) use leasehold_store_formats::assignments::ASSIGNMENTS_MAX;
 pub use leasehold_store_formats::assignments::HistoryQuery;
 pub use leasehold_store_formats::history_record::{Clocks, change};
+pub(crate) use leasehold_store_formats::spans;
 pub use recorder::{AppliedChanges, History, HistoryMetrics};

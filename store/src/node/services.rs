@@ -51,6 +51,7 @@ impl Services {
         let admin = Arc::new(AdminService {
             node: node.clone(),
             replica: Arc::clone(node.replica()),
+            connector: leasehold_store_raft::connector(config.cluster.clone(), security.clone()),
             commands,
             applying: tokio::sync::Mutex::default(),
             name: config.name.clone(),

@@ -30,7 +30,7 @@ use super::hellos::Hellos;
 use crate::config::StoreConfig;
 use crate::plans::{Plans, export_of};
 use crate::replica::Replica;
-use crate::{export, first_start};
+use crate::{clock, export, first_start};
 
 /// How long a quorum may take to confirm this node's leadership.
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(2);
@@ -380,6 +380,7 @@ impl Recovery for RecoveryService {
         let metrics = self.node.metrics_now();
         let predecessors = self.node.replica().lock().lineage().predecessors;
         let restored_index = self.node.replica().lock().machine.restored_index().0;
+        let history = self.node.replica().lock().history.clone();
 
         Ok(Response::new(v1::InspectAnswer {
             name: self.config.name.clone(),
@@ -402,6 +403,8 @@ impl Recovery for RecoveryService {
             is_membership_settled: !self.node.settled_voters().is_empty(),
             rival: metrics.rival.clone().unwrap_or_default(),
             bootstraps: self.config.bootstrap || self.config.restore.is_some(),
+            keeps_history: history.is_some(),
+            history: history.map_or_else(Vec::new, |history| history.recorded(clock::unix_ms())),
             first_start: self.forms_cluster
                 && !self.config.bootstrap
                 && self.config.restore.is_none(),

@@ -9,14 +9,15 @@ use std::time::Duration;
 use leasehold_load::Run;
 use leasehold_load::local::LocalCluster;
 use leasehold_tests::cluster::{
-    active_leases, binary, configure, expect_clean, lay_out, renewal_plan, start_serving,
-    wait_for_renewals,
+    active_leases, binary, build_preload, configure, expect_clean, lay_out, renewal_plan,
+    start_serving, wait_for_renewals, wrap_processes,
 };
+use leasehold_tests::disasters::Stores;
 use nix::sys::signal::Signal;
 
 use crate::site::{
-    STORES, TIMEOUT, add_metrics, admin, admin_json, check_contains, http_get, obtain_leases,
-    start_restoring, until,
+    STORES, TIMEOUT, add_metrics, admin, admin_json, append_config, check_contains, http_get,
+    obtain_leases, start_restoring, until,
 };
 
 // Covers FO-907.
@@ -97,7 +98,7 @@ fn restored_backup_has_all_committed_leases_and_clients_keep_renewing() {
 fn backups(dir: &Path) -> Vec<PathBuf> {
     let entries = fs::read_dir(dir).into_iter().flatten();
     let mut files = Vec::from_iter(entries.map(|entry| entry.unwrap().path()));
-    files.retain(|file| file.extension().unwrap() == "backup");
+    files.retain(|file| file.extension() == Some("backup".as_ref()));
     files.sort();
     files
 }
@@ -190,4 +191,105 @@ fn backup_goes_into_a_directory_or_through_a_pipe() {
             .status();
         assert_eq!(checked.unwrap().code(), Some(code));
     }
+}
+
+#[test]
+fn a_restore_from_scheduled_backups_brings_back_the_history_or_says_that_it_is_lost() {
+    let (mut cluster, dir) = lay_out(1, &["fe-a", "fe-b"]);
+    let tables = "[history]\nkeep = \"1d\"\n[backup]\nfolder = \"backups\"\nevery = \"1s\"";
+    append_config(&cluster, "store-1", tables);
+    cluster.start_all().unwrap();
+    configure(&mut cluster);
+    let address = obtain_leases(&mut cluster, 1, 1).held[0].prefix.to_string();
+    admin_json(&cluster, &["lease", "free", &address, "--i-made-sure"]);
+
+    let config = cluster.layout().config_file("store-1");
+    let text = fs::read_to_string(&config).unwrap();
+    fs::write(
+        &config,
+        text.replace("[store]\n", "[store]\nbootstrap = false\n"),
+    )
+    .unwrap();
+    let saved = dir.path().join("backups");
+
+    // The second restore starts from a backup of the restored cluster.
+    for _ in 0..2 {
+        let before = backups(&saved).len();
+        until(&mut cluster, "two more backups", |_| {
+            match backups(&saved) {
+                files if files.len() >= before + 2 => Ok(()),
+                files => Err(format!("{files:?}")),
+            }
+        });
+        cluster.kill("store-1").unwrap();
+        fs::remove_dir_all(cluster.layout().data_dir("store-1")).unwrap();
+        cluster.start("store-1").unwrap();
+
+        let checked = cluster.leasehold(&["backup", "--check", "--history", "backups"]);
+        assert!(checked.unwrap()["history"]["changes"].as_u64() >= Some(2));
+
+        fs::create_dir_all(dir.path().join("elsewhere")).unwrap();
+        fs::copy(
+            backups(&saved).pop().unwrap(),
+            dir.path().join("elsewhere/one"),
+        )
+        .unwrap();
+        until(&mut cluster, "a plan without the history", |cluster| {
+            let plan = cluster.leasehold(&["recover", "--dry-run", "elsewhere"]);
+            check_contains(format!("{plan:?}"), "Lost: the lease history")
+        });
+
+        let plan = cluster.leasehold(&["recover", "--yes", "backups"]).unwrap();
+        check_contains(plan.to_string(), "is restored from the backups").unwrap();
+        check_contains(plan.to_string(), "Lost: any lease history").unwrap();
+        let found = admin_json(&cluster, &["history", &address]);
+        assert_eq!(found["holdings"][0]["end"], "ended", "{found}");
+    }
+}
+
+/// Makes writes to a backup hang, and creates the file `hanging` in its directory.
+const HANGING_MOUNT: &str = r#"
+#define _GNU_SOURCE
+#include <fcntl.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/syscall.h>
+#include <unistd.h>
+
+ssize_t write(int fd, const void *bytes, size_t len) {
+    char link[32], path[4096] = {0};
+    snprintf(link, sizeof link, "/proc/self/fd/%d", fd);
+    char *name = readlink(link, path, sizeof path - 1) > 0 ? strstr(path, "/mount/store-1_") : NULL;
+    if (name) {
+        strcpy(name, "/mount/hanging");
+        creat(path, 0600);
+        for (int secs = 0; secs < 600; secs++) sleep(1);
+    }
+    return syscall(SYS_write, fd, bytes, len);
+}
+"#;
+
+#[test]
+fn a_backup_that_hangs_prevents_neither_a_change_of_directory_nor_the_exit() {
+    let (mut cluster, dir) = lay_out(1, &["fe-a", "fe-b"]);
+    append_config(&cluster, "store-1", "[backup]\nfolder = \"mount\"");
+    let preload = build_preload(&dir.path().join("hang.so"), HANGING_MOUNT).unwrap();
+    wrap_processes(&mut cluster, &format!("env {preload}"));
+    cluster.start_all().unwrap();
+    configure(&mut cluster);
+    until(&mut cluster, "the backup to hang", |_| {
+        let marker = fs::metadata(dir.path().join("mount/hanging"));
+        marker.map(drop).map_err(|error| error.to_string())
+    });
+
+    let config = cluster.layout().config_file("store-1");
+    let text = fs::read_to_string(&config).unwrap();
+    fs::write(&config, text.replace("\"mount\"", "\"local\"")).unwrap();
+    cluster.signal("store-1", Signal::SIGHUP).unwrap();
+    until(&mut cluster, "a backup in the other directory", |_| {
+        let found = backups(&dir.path().join("local")).pop();
+        found.map(drop).ok_or_else(|| "none".to_owned())
+    });
+
+    assert!(cluster.stop("store-1", TIMEOUT).unwrap().success());
 }

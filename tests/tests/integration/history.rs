@@ -303,3 +303,45 @@ fn a_restore_without_the_history_does_not_make_a_lease_start_earlier() {
     let from = found["holdings"][0]["from"].as_str().unwrap();
     assert!(from.parse::<jiff::Timestamp>().unwrap() > before, "{found}");
 }
+
+#[test]
+fn a_leader_without_a_history_answers_from_another_node() {
+    let (mut cluster, _dir) = lay_out(3, &["fe-a", "fe-b"]);
+    cluster.start_all().unwrap();
+    configure(&mut cluster);
+    let refused = cluster.leasehold(&["history", "2001:db8::1"]).unwrap_err();
+    check_contains(refused.to_string(), "keeps no history").unwrap();
+
+    // One follower gets the only history.
+    let leader = cluster.leader().unwrap();
+    let keeper = STORES.into_iter().rfind(|name| *name != leader).unwrap();
+    cluster.kill(keeper).unwrap();
+    append_config(&cluster, keeper, "[history]\nkeep = \"1d\"");
+    cluster.start(keeper).unwrap();
+    until(&mut cluster, "the node with the history", |cluster| {
+        let found = cluster.leasehold(&["history", "2001:db8::1"]);
+        found.map(drop).map_err(|error| error.to_string())
+    });
+
+    let address = obtain_leases(&mut cluster, 1, 1).held[0].prefix.to_string();
+    admin_json(&cluster, &["lease", "free", &address, "--i-made-sure"]);
+    let found = admin_json(&cluster, &["history", &address]);
+    assert_eq!(found["node"], keeper);
+    assert_eq!(found["holdings"][0]["end"], "ended");
+    assert_eq!(found["missing"], Value::Array(Vec::new()));
+
+    let changes = admin(&cluster, &["history", "--from", "1h"]).stdout;
+    check_contains(String::from_utf8(changes).unwrap(), "ended").unwrap();
+    assert_eq!(
+        admin_json(&cluster, &["find", &address])["history"][0]["end"],
+        "ended"
+    );
+
+    cluster
+        .leasehold(&["backup", "--history", "daily"])
+        .unwrap();
+    let merged = cluster
+        .leasehold(&["backup", "--merge-history", "daily"])
+        .unwrap();
+    assert!(merged["changes"].as_u64() >= Some(2), "{merged}");
+}

@@ -21,6 +21,8 @@ use crate::options::GlobalOptions;
 
 /// Shorter gaps are not reported, because a follower always lags slightly.
 const GAP_MIN_MS: u64 = 500;
+/// The number of limited ports that are named.
+const LIMITED_MAX: usize = 3;
 
 /// Arguments of `leasehold history`.
 #[derive(Args, Debug)]
@@ -137,6 +139,7 @@ pub(super) async fn run(
 
     warn_missing(&response.node, &response.missing);
     warn_outages(&response.outages);
+    warn_limited(&response.limited);
     warn_history_start(&response, during);
     if response.more {
         output::eprint(
@@ -190,6 +193,7 @@ async fn changes(
             last_node.clone_from(&chunk.node);
             warn_missing(&chunk.node, &chunk.missing);
             warn_outages(&chunk.outages);
+            warn_limited(&chunk.limited);
         }
 
         let mut rows = table([
@@ -261,7 +265,7 @@ fn cells(holder: &ClientView) -> [String; 6] {
     ]
 }
 
-fn span_text(span: TimeSpan) -> String {
+pub(crate) fn span_text(span: TimeSpan) -> String {
     match span {
         TimeSpan {
             from_unix_ms: 0,
@@ -325,6 +329,24 @@ pub(super) fn warn_outages(outages: &[TimeSpan]) {
             "warning: the store was unavailable {}. Changes in that period were recorded late or not at \
              all, so leases may appear to end later than they did",
             span_text(*outage)
+        ));
+    }
+}
+
+pub(super) fn warn_limited(ports: &[v1::LimitedPort]) {
+    let (earlier, latest) = ports.split_at(ports.len().saturating_sub(LIMITED_MAX));
+    for limited in latest {
+        output::eprint(format_args!(
+            "note: some leases of under ten minutes were not recorded {}, because there were too many on {}",
+            span_text(limited.during.unwrap_or_default()),
+            output::sanitize(&limited.port)
+        ));
+    }
+
+    if !earlier.is_empty() {
+        let more = earlier.len();
+        output::eprint(format_args!(
+            "note: the same applies to {more} more; search a shorter period"
         ));
     }
 }

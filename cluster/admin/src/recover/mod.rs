@@ -1,10 +1,11 @@
 //! `leasehold recover`: restores the store after data loss (docs/guides/recovery.md).
 //!
-//! `survey` and `sources` collect what survived, `leasehold_store_core::recovery` decides what to do, and `report`
+//! `survey`, `sources` and `history` collect what survived, `leasehold_store_core::recovery` decides what to do, and `report`
 //! explains it. Only `execute` changes anything.
 
 mod arguments;
 mod execute;
+mod history;
 mod report;
 mod sources;
 mod survey;
@@ -75,15 +76,12 @@ async fn recover(command: &RecoverCommand, access: &StoreAccess) -> Result<(), F
         }
     };
 
-    let mut report = Report::new(&survey, &sources, &plan, &options);
+    let history = histories.select(&plan, &sources);
+    let mut report = Report::new(&survey, &sources, &plan, &options, &history);
     show(report.plan.join("\n"))?;
-    if plan == Plan::Nothing
-        && let Some(file) = histories.first()
-    {
-        show(format!(
-            "If lease history is missing, run `leasehold backup --merge-history {}`.",
-            file.display()
-        ))?;
+    if plan == Plan::Nothing && !history.files.is_empty() {
+        let commands = history.merge_commands();
+        show(format!("If lease history is missing, run {commands}."))?;
     }
 
     if plan != Plan::Nothing && !command.dry_run {
@@ -100,7 +98,7 @@ async fn recover(command: &RecoverCommand, access: &StoreAccess) -> Result<(), F
             {
                 options.same_network = true;
                 plan = plan_restore(&survey, &sources, &options).map_err(refused)?;
-                report = Report::new(&survey, &sources, &plan, &options);
+                report = Report::new(&survey, &sources, &plan, &options, &history);
             }
             confirm::require_yes("Carry out this plan?", terminal)?;
         }
@@ -110,17 +108,15 @@ async fn recover(command: &RecoverCommand, access: &StoreAccess) -> Result<(), F
         let status = execute::run(&access, &survey, &sources, &plan, &options).await?;
 
         // An override or a takeover restores nothing.
-        if !matches!(plan, Plan::Amend | Plan::TakeOver(_)) {
-            for file in &histories {
-                let retry = format!("run `leasehold backup --merge-history {}`", file.display());
-                show(format!(
-                    "The store is running. Restoring the lease history; if interrupted, {retry}."
-                ))?;
-                if let Err(error) = merge_history(&access, file).await {
-                    output::eprint(format_args!(
-                        "warning: cannot restore the lease history: {error}\nTo retry, {retry}."
-                    ));
-                }
+        if !matches!(plan, Plan::Amend | Plan::TakeOver(_)) && !history.files.is_empty() {
+            let commands = history.merge_commands();
+            show(format!(
+                "The store is running. Restoring the lease history; if interrupted, run {commands}."
+            ))?;
+            if let Err(error) = merge_history(&access, history.files).await {
+                output::eprint(format_args!(
+                    "warning: cannot restore all of the lease history: {error}\nTo retry, run {commands}."
+                ));
             }
         }
 

@@ -13,6 +13,7 @@ use leasehold_store_core::recovery::{
 };
 use serde::Serialize;
 
+use super::history::SavedHistory;
 use crate::datetime;
 
 const NAMES_MAX: usize = 10;
@@ -163,7 +164,13 @@ pub(super) fn findings_table(survey: &Survey, sources: &[Source]) -> String {
 }
 
 impl Report {
-    pub(super) fn new(survey: &Survey, sources: &[Source], plan: &Plan, options: &Options) -> Self {
+    pub(super) fn new(
+        survey: &Survey,
+        sources: &[Source],
+        plan: &Plan,
+        options: &Options,
+        history: &SavedHistory,
+    ) -> Self {
         let nodes = list(survey.nodes.iter().map(|node| &node.info.name));
         let mut source = None;
         let mut wait_ms = None;
@@ -218,7 +225,7 @@ impl Report {
                     .filter(|ms| *ms == 0 || restore.pool_waits_ms.is_some());
                 (
                     "restore",
-                    describe_restore(survey, sources, restore, options),
+                    describe_restore(survey, sources, restore, options, history),
                 )
             }
         };
@@ -270,6 +277,7 @@ fn describe_restore(
     sources: &[Source],
     restore: &Restore,
     options: &Options,
+    history: &SavedHistory,
 ) -> Vec<String> {
     let nodes = list(survey.nodes.iter().map(|node| &node.info.name));
     let source = restore.source.map(|index| &sources[index]);
@@ -304,6 +312,7 @@ fn describe_restore(
         );
     }
     lines.extend(losses(restore, source, options));
+    lines.extend(history.describe(survey));
     lines.extend(risks(options));
     lines.extend(forecast(restore, source, options));
     lines

@@ -14,6 +14,7 @@ use leasehold_store_core::recovery::{Node, Source, Survey};
 use leasehold_store_formats::export::{self, Export};
 use tonic::{Code, Status};
 
+use super::history::Candidates;
 use super::survey::client;
 
 /// Brings the ages up to date, so that they can be compared with a cluster time that was read later.
@@ -35,8 +36,7 @@ fn load(name: String, is_backup: bool, export: Export) -> Result<Source, Failure
 struct Backups {
     /// The file's name and contents.
     newest: BTreeMap<ClusterId, (String, Export)>,
-    /// The log index and path of the newest backup that has lease history.
-    histories: BTreeMap<ClusterId, (u64, PathBuf)>,
+    histories: Candidates,
 }
 
 impl Backups {
@@ -46,15 +46,7 @@ impl Backups {
             .map_err(Failure::other)?;
         let id = reader.header.id();
         let index = reader.header.applied_index;
-
-        if reader.has_history()
-            && self
-                .histories
-                .get(&id)
-                .is_none_or(|(other, _)| *other < index)
-        {
-            self.histories.insert(id, (index, file.to_owned()));
-        }
+        self.histories.add(file, &reader);
 
         if self
             .newest
@@ -71,9 +63,9 @@ impl Backups {
     }
 }
 
-/// Reads the newest backup of each cluster, and finds the newest with lease history. Unusable files in a directory are
+/// Reads the newest backup of each cluster, and notes where lease history may be. Unusable files in a directory are
 /// skipped with a warning.
-pub(super) fn read_backups(paths: &[PathBuf]) -> Result<(Vec<Source>, Vec<PathBuf>), Failure> {
+pub(super) fn read_backups(paths: &[PathBuf]) -> Result<(Vec<Source>, Candidates), Failure> {
     let mut backups = Backups::default();
     for path in paths {
         if !path.is_dir() {
@@ -108,10 +100,7 @@ pub(super) fn read_backups(paths: &[PathBuf]) -> Result<(Vec<Source>, Vec<PathBu
     let sources = newest
         .into_values()
         .map(|(name, export)| load(name, true, export));
-    Ok((
-        sources.collect::<Result<_, _>>()?,
-        histories.into_values().map(|(_, file)| file).collect(),
-    ))
+    Ok((sources.collect::<Result<_, _>>()?, histories))
 }
 
 /// Downloads the data of each cluster from its most up-to-date node.

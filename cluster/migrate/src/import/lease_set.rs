@@ -2,13 +2,14 @@
 
 use std::collections::BTreeMap;
 use std::fs::File;
-use std::io::Read;
+use std::io::ErrorKind;
 use std::path::Path;
 
 use leasehold_common::output::{self, LISTED_MAX, PRINTED_MAX};
 use leasehold_config::spreadsheet;
 use leasehold_proto::types::{Duid, IaKind, Prefix};
 use leasehold_proto::v1;
+use leasehold_proto_grpc::files::read_limited;
 
 /// Maximum file size, enough for about ten million leases.
 const BYTES_MAX: u64 = 2 << 30;
@@ -61,15 +62,14 @@ pub(crate) struct LeaseSet {
 
 pub(in crate::import) fn read_text(path: &Path) -> Result<String, String> {
     let with_path = |reason| format!("{}: {reason}", path.display());
-    let mut bytes = Vec::new();
-    let read = File::open(path).and_then(|file| file.take(BYTES_MAX + 1).read_to_end(&mut bytes));
-    let len = read.map_err(|error| with_path(format!("cannot read the file: {error}")))?;
-    if len as u64 > BYTES_MAX {
-        return Err(with_path(format!(
+    let read = File::open(path).and_then(|file| read_limited(file, BYTES_MAX));
+    let bytes = read.map_err(|error| match error.kind() {
+        ErrorKind::FileTooLarge => with_path(format!(
             "the file exceeds {} GiB; split it and import each part",
             BYTES_MAX >> 30
-        )));
-    }
+        )),
+        _ => with_path(format!("cannot read the file: {error}")),
+    })?;
 
     spreadsheet::decode(&bytes)
         .map(|(text, _)| text)

@@ -181,12 +181,16 @@ impl<R: Read> Decoder<R> {
         }
     }
 
+    pub(super) fn header(&mut self) -> io::Result<v1::ExportHeader> {
+        decode(&self.message()?)
+    }
+
     /// Reads the state. The rows are valid only if this succeeds.
     pub(super) fn state(
         &mut self,
         mut each_row: impl FnMut(v1::OldRow),
     ) -> io::Result<v1::ExportHeader> {
-        let header = decode(&self.message()?)?;
+        let header = self.header()?;
         // Without history, the rows continue until only the checksum is left.
         while self.has(SUM_LEN + 1)? {
             let row = self.message()?;

@@ -2,8 +2,10 @@
 //! read by a restore.
 
 mod format;
+mod history;
 
 pub use format::{Encoder, Export, header_of};
+pub use history::{HISTORY_DIR, HistoryDraft, HistoryFile, HistoryPages};
 
 use format::{Decoder, MAGIC};
 use leasehold_proto::types::ClusterId;
@@ -14,6 +16,11 @@ use std::fs::{File, OpenOptions, Permissions};
 use std::io::{self, Read, Write};
 use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
+
+use crate::spans;
+
+/// Syncing a whole backup at once could stall the Raft log on the same disk.
+const SYNC_BYTES: u64 = 4 << 20;
 
 /// Why an export cannot be written or read.
 #[derive(Debug, thiserror::Error)]
@@ -84,12 +91,7 @@ impl HistoryReport {
     fn add(&mut self, page: v1::HistoryPage) {
         self.changes += page.changes.len() as u64;
         for span in page.complete {
-            match self.recorded.last_mut() {
-                Some(last) if last.until_unix_ms == span.from_unix_ms => {
-                    last.until_unix_ms = span.until_unix_ms
-                }
-                _ => self.recorded.push(span),
-            }
+            spans::add(&mut self.recorded, span);
         }
     }
 }
@@ -128,10 +130,26 @@ pub fn refuse_older(header: &v1::ExportHeader, to: &Path) -> Result<(), ExportEr
     }
 }
 
+/// Keeps a copy of the file that is about to be replaced, if it is an export of another cluster, and returns the copy's
+/// path. After a mistake in a recovery, it may be the only copy of the leases.
+pub fn keep_other_cluster(file: &Path, own: ClusterId) -> Result<Option<PathBuf>, ExportError> {
+    let existing = Reader::open(file, drop).map(|reader| reader.header.id());
+    let Some(id) = existing.ok().filter(|id| own.0 != 0 && *id != own) else {
+        return Ok(None);
+    };
+
+    let kept = file.with_added_extension(id.to_string());
+    std::fs::copy(file, &kept)
+        .and_then(|_| File::open(&kept)?.sync_all())
+        .map_err(file_error(&kept))?;
+    Ok(Some(kept))
+}
+
 /// Writes an export. A failure leaves no partial file at `to`.
 pub fn write(export: &Export, to: &Path) -> Result<(), ExportError> {
-    let mut draft = Draft::create(to)?;
+    let mut draft = Draft::for_backup(to)?;
     draft.append(&export.encode())?;
+    keep_other_cluster(to, export.header.id())?;
     draft.persist()
 }
 
@@ -171,23 +189,43 @@ pub fn read(from: &Path) -> Result<Export, ExportError> {
     Ok(Export { header, rows })
 }
 
+/// Reads only the header of an export, which no checksum has verified at that point.
+pub fn read_header(path: &Path) -> Result<v1::ExportHeader, ExportError> {
+    let decoder = File::open(path).and_then(Decoder::new);
+    decoder
+        .and_then(|mut decoder| decoder.header())
+        .map_err(file_error(path))
+}
+
+fn file_error(path: &Path) -> impl Fn(io::Error) -> ExportError {
+    move |source| ExportError::File {
+        path: path.to_owned(),
+        source,
+    }
+}
+
 /// An open export whose state has been verified. Yields the lease history one page at a time.
 pub struct Reader {
     pub header: v1::ExportHeader,
-    decoder: Decoder<File>,
+    decoder: Decoder<Box<dyn Read + Send>>,
     path: PathBuf,
 }
 
 impl Reader {
     /// Opens a file and passes its rows to `each_row`.
     pub fn open(path: &Path, each_row: impl FnMut(v1::OldRow)) -> Result<Self, ExportError> {
-        let fail = |source| ExportError::File {
-            path: path.to_owned(),
-            source,
-        };
-        let mut decoder = File::open(path).and_then(Decoder::new).map_err(fail)?;
+        let file = File::open(path).map_err(file_error(path))?;
+        Self::decode(path, Box::new(file), each_row)
+    }
+
+    fn decode(
+        path: &Path,
+        input: Box<dyn Read + Send>,
+        each_row: impl FnMut(v1::OldRow),
+    ) -> Result<Self, ExportError> {
+        let mut decoder = Decoder::new(input).map_err(file_error(path))?;
         Ok(Self {
-            header: decoder.state(each_row).map_err(fail)?,
+            header: decoder.state(each_row).map_err(file_error(path))?,
             decoder,
             path: path.to_owned(),
         })
@@ -201,10 +239,7 @@ impl Reader {
 
     /// Reads and verifies the next page of lease history.
     pub fn next_page(&mut self) -> Result<Option<v1::HistoryPage>, ExportError> {
-        self.decoder.page().map_err(|source| ExportError::File {
-            path: self.path.clone(),
-            source,
-        })
+        self.decoder.page().map_err(file_error(&self.path))
     }
 }
 
@@ -214,6 +249,7 @@ pub struct Draft {
     file: File,
     path: PathBuf,
     target: PathBuf,
+    written: u64,
 }
 
 impl Draft {
@@ -242,21 +278,32 @@ impl Draft {
 
     fn create(target: &Path) -> Result<Self, ExportError> {
         let path = target.with_added_extension("part");
-        let file = open_exclusively(&path).map_err(|source| ExportError::File {
-            path: target.to_owned(),
-            source,
-        })?;
+        let file = open_exclusively(&path).map_err(file_error(target))?;
         Ok(Self {
             file,
             path,
             target: target.to_owned(),
+            written: 0,
         })
     }
 
     pub fn append(&mut self, bytes: &[u8]) -> Result<(), ExportError> {
         self.file
             .write_all(bytes)
-            .map_err(|source| self.failed(source))
+            .map_err(file_error(&self.target))?;
+
+        let before = self.written;
+        self.written += bytes.len() as u64;
+        if self.written / SYNC_BYTES > before / SYNC_BYTES {
+            self.file.sync_data().map_err(file_error(&self.target))?;
+        }
+        Ok(())
+    }
+
+    /// The number of bytes appended so far.
+    #[must_use]
+    pub fn written(&self) -> u64 {
+        self.written
     }
 
     /// Verifies the file as a restore would and renames it to the target. On error, an existing target is kept.
@@ -264,11 +311,6 @@ impl Draft {
         let (header, report) = verify(&self.path)?;
         refuse_older(&header, &self.target)?;
         self.persist().map(|()| report)
-    }
-
-    /// Flushes what has been appended to the disk.
-    pub fn sync(&self) -> Result<(), ExportError> {
-        self.file.sync_data().map_err(|source| self.failed(source))
     }
 
     /// Like [`Self::verify_and_persist`], but verifies only the structure and checksums, which takes little memory.
@@ -292,14 +334,7 @@ impl Draft {
             .and_then(|()| std::fs::rename(&self.path, &self.target));
         renamed
             .and_then(|()| File::open(dir)?.sync_all())
-            .map_err(|source| self.failed(source))
-    }
-
-    fn failed(&self, source: io::Error) -> ExportError {
-        ExportError::File {
-            path: self.target.clone(),
-            source,
-        }
+            .map_err(file_error(&self.target))
     }
 }
 
@@ -416,6 +451,25 @@ mod tests {
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(&file, state).unwrap();
         assert_eq!(read(file.path()).unwrap(), sample());
+    }
+
+    #[test]
+    fn an_export_destroys_neither_another_clusters_nor_another_kind_of_file() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("export");
+        let mut other = sample();
+        other.header.cluster_id = 2;
+        write(&sample(), &path).unwrap();
+        write(&other, &path).unwrap();
+
+        let kept = path.with_added_extension(sample().header.id().to_string());
+        assert_eq!(
+            [read(&kept).unwrap(), read(&path).unwrap()],
+            [sample(), other]
+        );
+
+        std::fs::write(&path, "something else").unwrap();
+        write(&sample(), &path).unwrap_err();
     }
 
     #[test]

@@ -41,7 +41,7 @@ impl Block {
     }
 
     /// Encodes items that are in the order of their ids. `fill` overwrites a change with an item, so that its buffers
-    /// are reused.
+    /// are reused. An item that it leaves without a holder is skipped.
     pub(crate) fn encode<T>(
         items: impl IntoIterator<Item = T>,
         mut fill: impl FnMut(T, &mut Change),
@@ -51,6 +51,10 @@ impl Block {
         let mut change = &mut Change::default();
         for item in items {
             fill(item, change);
+            if change.holder.is_none() {
+                continue;
+            }
+
             let id = Self::id_of(ChangeId::of(change));
             match blocks.last_mut() {
                 Some(block) if block.id == id => block.push(fields(previous), change),

@@ -23,5 +23,6 @@ mod tests;
 
 pub(super) use block::Block;
 pub(super) use database::Database;
-pub(super) use keys::{ChangeId, DAY_MS};
+pub(super) use keys::ChangeId;
+pub(crate) use keys::DAY_MS;
 pub(super) use subject::Subject;

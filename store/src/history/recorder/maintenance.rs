@@ -3,16 +3,43 @@
 use leasehold_store_raft::rocks::DiskError;
 
 use super::{History, HistoryMetrics, LinesCursor, Summary};
+use crate::history::churn;
 use crate::history::disk::DAY_MS;
+use crate::history::spans::span;
+
+/// How long an operator has to correct a wrong clock or `keep` before it costs any history.
+const GRACE_MS: u64 = 7 * DAY_MS;
 
 impl History {
+    /// The start of the first day that must not be deleted, here or in the backups.
+    ///
+    /// A clock that jumps ahead looks like an outage, so a recent outage does not count towards the age of records. A
+    /// new node deletes nothing at first, because it cannot tell whether its clock and `keep` suit a restored history.
+    pub(crate) fn first_kept_day(&self, now_unix_ms: u64) -> u64 {
+        let retained_from = self.retained_from(now_unix_ms);
+        let mark = &self.summary.lock().mark;
+        let recent_from =
+            retained_from.max(now_unix_ms.min(mark.at_unix_ms).saturating_sub(GRACE_MS));
+        if mark.lines_from_unix_ms > recent_from {
+            return 0;
+        }
+
+        let recent = mark
+            .outages
+            .iter()
+            .filter(|outage| outage.until_unix_ms > recent_from);
+        let doubtful_ms: u64 = recent
+            .map(|outage| outage.until_unix_ms.saturating_sub(outage.from_unix_ms))
+            .sum();
+        retained_from.saturating_sub(doubtful_ms) / DAY_MS * DAY_MS
+    }
+
     /// Deletes the days older than `keep`. Blocks.
     pub fn drop_old(&self, now_unix_ms: u64) -> Result<(), DiskError> {
-        let retained_from = self.retained_from(now_unix_ms);
+        let first_day = self.first_kept_day(now_unix_ms);
         let guard = self.write_lock.lock();
 
         // Deleted days must count as missing if `keep` is raised later.
-        let first_day = retained_from - retained_from % DAY_MS;
         let mut summary = self.summary.lock();
         summary
             .mark
@@ -25,9 +52,14 @@ impl History {
             .mark
             .outages
             .retain(|outage| outage.until_unix_ms >= first_day);
+        let kept = span(first_day, u64::MAX);
+        summary
+            .mark
+            .limited
+            .retain(|port| churn::overlaps(port, kept));
         drop((summary, guard));
 
-        self.db()?.drop_before(retained_from)
+        self.db()?.drop_before(first_day)
     }
 
     pub(crate) fn has_line_output(&self) -> bool {

@@ -16,6 +16,7 @@ use leasehold_store_raft::SideRecord;
 use leasehold_store_raft::rocks::{DiskError, Space};
 use parking_lot::Mutex;
 
+use super::churn::{self, Effects, Limiter};
 use super::config::{HistoryConfig, HistoryError};
 use super::disk::{Block, Database};
 use super::lines::LineWriter;
@@ -44,6 +45,7 @@ enum Unsaved {
         position: (u32, u64),
         clocks: Clocks,
         blocks: Vec<Block>,
+        effects: Effects,
     },
     /// The machine was loaded with the state of this incarnation and log index.
     Loaded((u32, u64)),
@@ -79,6 +81,7 @@ pub struct History {
     config: HistoryConfig,
     /// `None` once closed.
     db: Mutex<Option<Arc<Database>>>,
+    limiter: Mutex<Limiter>,
     queue: Mutex<Queue>,
     /// Held during each write. Readers lock only `summary`, so a hung disk does not block them.
     write_lock: Mutex<()>,
@@ -100,6 +103,7 @@ impl History {
         Ok(Self {
             config,
             db: Mutex::new(Some(Arc::new(db))),
+            limiter: Mutex::default(),
             queue: Mutex::default(),
             write_lock: Mutex::default(),
             summary: Mutex::new(Summary {
@@ -127,11 +131,16 @@ impl History {
             network,
             changes,
         } = entry;
+        let mut limiter = self.limiter.lock();
         let blocks = Block::encode((0..).zip(&changes), |(place, change), into| {
             history_record::fill(change, network.as_deref(), clocks, &wall_clock, into);
             into.index = position.1;
             into.place = place;
+            if !limiter.admit(into) {
+                into.holder = None;
+            }
         });
+        let effects = limiter.finish_entry(clocks.unix_ms);
 
         let mut queue = self.queue.lock();
         queue.bytes += size_of::<Unsaved>() + blocks.iter().map(Block::size).sum::<usize>();
@@ -139,6 +148,7 @@ impl History {
             position,
             clocks,
             blocks,
+            effects,
         });
     }
 
@@ -172,10 +182,90 @@ impl History {
         for span in page.outages {
             spans::add(&mut summary.mark.outages, span);
         }
+        for port in page.limited {
+            churn::list(&mut summary.mark.limited, port);
+        }
 
         self.write(&blocks, changes, &mut summary.mark)?;
         *self.summary.lock() = summary;
         Ok(())
+    }
+
+    /// Notes that a recorded period has gained changes.
+    pub(crate) fn amend(&self, period: v1::TimeSpan) {
+        let _guard = self.write_lock.lock();
+        let mark = &mut self.summary.lock().mark;
+        mark.amended = Some(spans::extend(mark.amended, period));
+    }
+
+    /// Returns the amended period, and forgets the part of it that has passed.
+    pub(crate) fn take_amended(&self) -> Option<v1::TimeSpan> {
+        let _guard = self.write_lock.lock();
+        let mark = &mut self.summary.lock().mark;
+        let amended = mark.amended?;
+        mark.amended = spans::without(amended, &[span(0, mark.at_unix_ms)]).pop();
+        Some(amended)
+    }
+
+    /// Writes the queued entries, and returns the starts that they have released.
+    fn write_queue(&self) -> Vec<v1::Change> {
+        let _guard = self.write_lock.lock();
+        let items = std::mem::take(&mut *self.queue.lock()).items;
+        if items.is_empty() {
+            return Vec::new();
+        }
+
+        let mut summary = self.summary.lock().clone();
+        let mut all = Vec::new();
+        let mut outgoing = Vec::new();
+        let mut late = Vec::new();
+        for item in items {
+            match item {
+                Unsaved::Loaded((incarnation, index)) => {
+                    summary.is_contiguous =
+                        incarnation == summary.mark.incarnation && index <= summary.mark.index;
+                }
+                Unsaved::Applied { clocks, .. } if clocks.unix_ms == 0 => {
+                    summary.is_contiguous = false
+                }
+                Unsaved::Applied {
+                    position,
+                    clocks,
+                    blocks,
+                    effects,
+                } => {
+                    let is_replay = summary.advance(position, clocks);
+                    if self.lines.is_some() && !is_replay {
+                        outgoing.extend(blocks.iter().flat_map(Block::changes));
+                    }
+                    summary.written += blocks.iter().map(|block| block.len).sum::<u64>();
+                    all.extend(blocks);
+                    late.extend(effects.late);
+                    summary.add_limited(effects.limited);
+                }
+            }
+        }
+
+        match self.write(&all, outgoing, &mut summary.mark) {
+            Ok(()) => {
+                *self.summary.lock() = Summary {
+                    write_error: None,
+                    ..summary
+                }
+            }
+            Err(why) => {
+                let problem = format!("cannot write the lease history: {why}");
+                let mut summary = self.summary.lock();
+                summary.is_contiguous = false;
+                if summary.write_error.replace(problem.clone()).is_none() {
+                    // Log reference: The node cannot write the lease history, usually because the disk is
+                    // nearly full. Free up space or lower `keep`. The node then fetches the missing records
+                    // from the other nodes.
+                    tracing::error!(event = "history_not_written", "{problem}");
+                }
+            }
+        }
+        late
     }
 
     fn write(
@@ -234,6 +324,11 @@ impl Summary {
         if !is_replay {
             // A clock was ahead. Times after this entry are still in the future, so they must not count as covered.
             if at_unix_ms < mark.at_unix_ms {
+                mark.lines_from_unix_ms = mark.lines_from_unix_ms.min(at_unix_ms);
+                mark.amended = Some(spans::extend(
+                    mark.amended,
+                    span(at_unix_ms, mark.at_unix_ms),
+                ));
                 for spans in [&mut mark.recorded, &mut mark.outages] {
                     spans.retain(|span| span.from_unix_ms <= at_unix_ms);
                     for span in spans {
@@ -266,62 +361,39 @@ impl Summary {
         self.is_contiguous = true;
         is_replay
     }
+
+    fn add_limited(&mut self, ports: Vec<v1::LimitedPort>) {
+        for limited in ports {
+            let port = limited.port.clone();
+            if churn::list(&mut self.mark.limited, limited) {
+                // Log reference: A port acquires and releases leases so often that the lease history omits some of its
+                // short leases. Repair or disconnect the device on that port.
+                tracing::warn!(
+                    event = "history_limited",
+                    port,
+                    "a port has too many short leases to record them all"
+                );
+            }
+        }
+    }
 }
 
 impl SideRecord for History {
     fn save(&self) {
-        let _guard = self.write_lock.lock();
-        let items = std::mem::take(&mut *self.queue.lock()).items;
-        if items.is_empty() {
+        let changes = self.write_queue();
+        let times = changes
+            .iter()
+            .map(|change| span(change.at_unix_ms, change.at_unix_ms + 1));
+        let Some(period) = times.reduce(|all, next| spans::extend(Some(all), next)) else {
             return;
-        }
+        };
 
-        let mut summary = self.summary.lock().clone();
-        let mut all = Vec::new();
-        let mut outgoing = Vec::new();
-        for item in items {
-            match item {
-                Unsaved::Loaded((incarnation, index)) => {
-                    summary.is_contiguous =
-                        incarnation == summary.mark.incarnation && index <= summary.mark.index;
-                }
-                Unsaved::Applied { clocks, .. } if clocks.unix_ms == 0 => {
-                    summary.is_contiguous = false
-                }
-                Unsaved::Applied {
-                    position,
-                    clocks,
-                    blocks,
-                } => {
-                    let is_replay = summary.advance(position, clocks);
-                    if self.lines.is_some() && !is_replay {
-                        outgoing.extend(blocks.iter().flat_map(Block::changes));
-                    }
-                    summary.written += blocks.iter().map(|block| block.len).sum::<u64>();
-                    all.extend(blocks);
-                }
-            }
-        }
-
-        match self.write(&all, outgoing, &mut summary.mark) {
-            Ok(()) => {
-                *self.summary.lock() = Summary {
-                    write_error: None,
-                    ..summary
-                }
-            }
-            Err(why) => {
-                let problem = format!("cannot write the lease history: {why}");
-                let mut summary = self.summary.lock();
-                summary.is_contiguous = false;
-                if summary.write_error.replace(problem.clone()).is_none() {
-                    // Log reference: The node cannot write the lease history, usually because the disk is
-                    // nearly full. Free up space or lower `keep`. The node then fetches the missing records
-                    // from the other nodes.
-                    tracing::error!(event = "history_not_written", "{problem}");
-                }
-            }
-        }
+        // The next write reports a failing disk. The renewal or end of each lease also says when it started.
+        let _ = self.backfill(v1::HistoryPage {
+            changes,
+            ..Default::default()
+        });
+        self.amend(period);
     }
 
     fn is_behind(&self) -> bool {

@@ -8,6 +8,7 @@ use leasehold_store_formats::assignments::{Assignments, HistoryQuery};
 use leasehold_store_raft::rocks::DiskError;
 
 use super::{History, Summary};
+use crate::history::churn;
 use crate::history::disk::{ChangeId, Subject};
 use crate::history::spans::{self, span};
 
@@ -40,11 +41,7 @@ impl History {
             ..
         } = self.summary.lock().clone();
 
-        let mut recorded = mark.recorded;
-        recorded.retain(|span| span.until_unix_ms >= retained_from);
-        for span in &mut recorded {
-            span.from_unix_ms = span.from_unix_ms.max(retained_from);
-        }
+        let mut recorded = since(mark.recorded, retained_from);
         if is_current && is_contiguous {
             spans::add(&mut recorded, span(mark.at_unix_ms, u64::MAX));
         }
@@ -62,6 +59,19 @@ impl History {
             during.until_unix_ms
         };
         spans::without(span(during.from_unix_ms, until), &recorded)
+    }
+
+    /// The periods that the history covers.
+    pub(crate) fn recorded(&self, now_unix_ms: u64) -> Vec<TimeSpan> {
+        let retained_from = self.retained_from(now_unix_ms);
+        since(self.summary.lock().mark.recorded.clone(), retained_from)
+    }
+
+    /// The ports whose short leases were not all recorded in this period.
+    pub(crate) fn limited(&self, during: TimeSpan) -> Vec<v1::LimitedPort> {
+        let mut limited = self.summary.lock().mark.limited.clone();
+        limited.retain(|port| churn::overlaps(port, during));
+        limited
     }
 
     /// Start time of the history.
@@ -207,10 +217,20 @@ impl History {
         now_unix_ms: u64,
     ) -> impl Iterator<Item = Result<v1::HistoryPage, DiskError>> {
         let last = self.summary.lock().mark.at_unix_ms;
-        let mut rest = span(self.retained_from(now_unix_ms), last);
+        self.pages_during(span(self.retained_from(now_unix_ms), last), now_unix_ms)
+    }
+
+    /// The saved history of a period. Reading a page blocks.
+    pub(crate) fn pages_during(
+        &self,
+        mut rest: TimeSpan,
+        now_unix_ms: u64,
+    ) -> impl Iterator<Item = Result<v1::HistoryPage, DiskError>> {
+        let last = self.summary.lock().mark.at_unix_ms;
         // Compute the gaps first, so that no period counts as covered unless its changes are included.
         let gaps = self.missing(Some(rest), last, false);
         let mut outages = self.outages(&[rest]);
+        let mut limited = self.limited(rest);
 
         let mut from = Some(Vec::new());
         std::iter::from_fn(move || {
@@ -228,9 +248,18 @@ impl History {
                 changes,
                 complete: spans::without(completed, &gaps),
                 outages: std::mem::take(&mut outages),
+                limited: std::mem::take(&mut limited),
             }))
         })
     }
+}
+
+fn since(mut periods: Vec<TimeSpan>, from_unix_ms: u64) -> Vec<TimeSpan> {
+    periods.retain(|span| span.until_unix_ms >= from_unix_ms);
+    for span in &mut periods {
+        span.from_unix_ms = span.from_unix_ms.max(from_unix_ms);
+    }
+    periods
 }
 
 fn prefix(change: &v1::Change) -> Option<&v1::Prefix> {

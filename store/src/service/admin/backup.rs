@@ -1,7 +1,6 @@
 //! Streams a running node's state, and optionally its lease history, as an export.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use leasehold_proto::v1;
 use leasehold_store_raft::RaftNode;
@@ -14,8 +13,6 @@ use crate::backup::{BackupError, encode};
 use crate::history::History;
 use crate::replica::Replica;
 
-/// How long to wait for this node to reach the requested log index.
-const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(3);
 const CHUNKS_IN_FLIGHT: usize = 4;
 
 type Chunk = Result<v1::BackupPiece, Status>;
@@ -29,19 +26,11 @@ impl AdminService {
         }: v1::BackupRequest,
         by: &str,
     ) -> Result<ReceiverStream<Chunk>, Status> {
-        let history = history.then(|| self.history(false)).transpose()?;
+        // If this node has no history, the client tries any others.
+        let has_others = !self.node.others().is_empty();
+        let history = history.then(|| self.history(has_others)).transpose()?;
 
-        let mut metrics = self.node.metrics();
-        let caught_up = metrics.wait_for(|now| now.applied.unwrap_or(0) >= at_least_index);
-        if !tokio::time::timeout(CATCH_UP_TIMEOUT, caught_up)
-            .await
-            .is_ok_and(|result| result.is_ok())
-        {
-            return Err(Status::unavailable(format!(
-                "{} is behind the other store nodes",
-                self.name
-            )));
-        }
+        self.catch_up(at_least_index).await?;
 
         let Ok(permit) = Arc::clone(&self.backups).try_acquire_owned() else {
             return Err(Status::unavailable(format!(
@@ -78,7 +67,7 @@ fn send(
             .map_err(|_| BackupError::Stopped)
     });
 
-    sent.map_err(|error| match error {
+    sent.map(drop).map_err(|error| match error {
         BackupError::Stopped => errors::stopped("shutdown requested"),
         error => Status::unavailable(error.to_string()),
     })

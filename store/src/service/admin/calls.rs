@@ -65,12 +65,7 @@ impl Admin for AdminService {
     }
 
     async fn search(&self, request: Request<SearchRequest>) -> RpcResult<SearchAnswer> {
-        let _records = self
-            .prepare_record_read(&request, request.get_ref().stale)
-            .await?;
-        self.handle_search(request.get_ref())
-            .await
-            .map(Response::new)
+        self.route_search(request).await.map(Response::new)
     }
 
     async fn list_frontends(
@@ -333,24 +328,14 @@ impl Admin for AdminService {
         &self,
         request: Request<FindHoldingsRequest>,
     ) -> RpcResult<FindHoldingsAnswer> {
-        let _records = self
-            .prepare_record_read(&request, request.get_ref().stale)
-            .await?;
-        self.assignments(request.into_inner())
-            .await
-            .map(Response::new)
+        self.route_find_holdings(request).await.map(Response::new)
     }
 
     async fn list_changes(
         &self,
         request: Request<ListChangesRequest>,
     ) -> RpcResult<ListChangesAnswer> {
-        require_role(
-            &request,
-            &[Role::Admin, Role::Operator, Role::Viewer, Role::Store],
-        )?;
-        self.ensure_current(request.get_ref().stale).await?;
-        self.changes(request.into_inner()).await.map(Response::new)
+        self.route_list_changes(request).await.map(Response::new)
     }
 
     async fn backup(&self, request: Request<BackupRequest>) -> RpcResult<Self::BackupStream> {
@@ -367,14 +352,7 @@ impl Admin for AdminService {
         &self,
         request: Request<MergeHistoryRequest>,
     ) -> RpcResult<MergeHistoryAnswer> {
-        let changes: usize = request
-            .get_ref()
-            .pages
-            .iter()
-            .map(|page| page.changes.len())
-            .sum();
-        let call = self.audited(&request, &[Role::Admin], &format!("{changes} changes"))?;
-        call.end(self.merge_pages(request.into_inner().pages).await)
+        self.route_merge_history(request).await.map(Response::new)
     }
 
     async fn list_hosts(&self, request: Request<ListHostsRequest>) -> RpcResult<ListHostsAnswer> {

@@ -15,9 +15,9 @@ use leasehold_store_raft::TimedLock;
 use leasehold_store_raft::rocks::DiskError;
 use tonic::Status;
 
+use super::AdminService;
 use super::matches::Matches;
 use super::scan::mac_needle;
-use super::{AdminService, errors};
 use crate::clock;
 use crate::history::spans::{self, span};
 use crate::history::{self, ASSIGNMENTS_MAX, Clocks, History, HistoryQuery};
@@ -255,6 +255,16 @@ impl AdminService {
                 spans::add(&mut missing, gap);
             }
 
+            // Nobody else can have had an address while it was held.
+            let is_covered = held
+                .clone()
+                .any(|held| spans::extend(Some(held), during) == held);
+            let limited = if is_covered {
+                Vec::new()
+            } else {
+                history.limited(during)
+            };
+
             let near = held.map(|held| {
                 span(
                     held.from_unix_ms.saturating_sub(REPORT_DELAY_MS),
@@ -270,6 +280,7 @@ impl AdminService {
                 node,
                 outages,
                 recorded_from_unix_ms,
+                limited,
             })
         })
         .await
@@ -296,6 +307,7 @@ impl AdminService {
                 missing,
                 node,
                 outages: history.outages(&[during]),
+                limited: history.limited(during),
             })
         })
         .await
@@ -305,9 +317,6 @@ impl AdminService {
         &self,
         pages: Vec<v1::HistoryPage>,
     ) -> Result<v1::MergeHistoryAnswer, Status> {
-        // Only the leader can write the audit log.
-        self.require_leader(errors::no_quorum).await?;
-
         for span in pages
             .iter()
             .flat_map(|page| page.complete.iter().chain(&page.outages))

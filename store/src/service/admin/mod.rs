@@ -11,6 +11,7 @@ mod errors;
 #[cfg(test)]
 mod fixtures;
 mod history;
+mod history_peers;
 mod hooks;
 mod hosts;
 mod import;
@@ -48,7 +49,7 @@ use std::time::Duration;
 use leasehold_proto_grpc::identity::{Role, require_role};
 use leasehold_proto_grpc::unavailable::Unavailable;
 use leasehold_store_core::machine::{Command, FORMAT_VERSION, Machine, Outcome};
-use leasehold_store_raft::{NodeMetrics, NodeRole, RaftNode, ReadError};
+use leasehold_store_raft::{Connector, NodeMetrics, NodeRole, RaftNode, ReadError};
 use tokio::sync::{Semaphore, mpsc, oneshot};
 use tonic::{Request, Status};
 
@@ -59,10 +60,13 @@ use crate::replica::{RecordsGuard, Replica, SharedReplica};
 
 /// How long a quorum may take to confirm a read or to commit a change.
 const QUORUM_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long to wait for this node to reach a requested log index.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(3);
 
 pub(crate) struct AdminService {
     pub(crate) node: RaftNode<Replica>,
     pub(crate) replica: SharedReplica,
+    pub(crate) connector: Connector,
     pub(crate) commands: mpsc::Sender<AdminCommand>,
     /// Held during a network change, so that identical concurrent requests create one version.
     pub(crate) applying: tokio::sync::Mutex<()>,
@@ -115,6 +119,21 @@ impl AdminService {
         } else {
             self.require_leader(errors::no_quorum_to_read).await
         }
+    }
+
+    /// Waits until this node has applied the entry at `index`.
+    async fn catch_up(&self, index: u64) -> Result<(), Status> {
+        let mut metrics = self.node.metrics();
+        let caught_up = metrics.wait_for(|now| now.applied.unwrap_or(0) >= index);
+        if tokio::time::timeout(CATCH_UP_TIMEOUT, caught_up)
+            .await
+            .is_ok_and(|result| result.is_ok())
+        {
+            return Ok(());
+        }
+
+        let message = format!("{} is behind the other store nodes", self.name);
+        Err(Status::unavailable(message))
     }
 
     /// Confirms that this node is the leader and has applied all committed entries.

@@ -2,7 +2,7 @@
 
 mod location;
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
@@ -10,8 +10,11 @@ use indicatif::{ProgressBar, ProgressStyle};
 use leasehold_client::StoreAccess;
 use leasehold_common::exit::{ExitKind, Failure};
 use leasehold_common::output;
+use leasehold_proto::types::ClusterId;
 use leasehold_proto::v1;
-use leasehold_store_formats::export::{self, Draft, ExportReport, HistoryReport, Reader};
+use leasehold_store_formats::export::{
+    self, Draft, ExportReport, HistoryFile, HistoryPages, HistoryReport,
+};
 use leasehold_store_formats::history::format_timestamp;
 use prost::Message;
 use serde::Serialize;
@@ -37,10 +40,10 @@ pub(crate) struct BackupArguments {
     pub(crate) check: bool,
     /// Include the lease history.
     ///
-    /// With --check, fail unless the backup includes it.
+    /// With --check, fail unless the history is in the backup, or beside it as with scheduled backups.
     #[arg(long)]
     history: bool,
-    /// Add the lease history in FILE to the cluster instead of taking a backup.
+    /// Add the lease history in or beside FILE to the cluster instead of taking a backup.
     ///
     /// A restore does this automatically. Use this option if that was interrupted, or if the history is in
     /// another backup. Existing records are kept.
@@ -88,9 +91,10 @@ impl From<HistoryReport> for HistoryView {
 impl BackupArguments {
     pub(crate) fn check(&self) -> Result<BackupView, Failure> {
         let from = Location::for_reading(&self.file)?;
-        let report = export::check(&from.file).map_err(Failure::other)?;
+        let mut report = export::check(&from.file).map_err(Failure::other)?;
         if self.history && report.history.is_none() {
-            return Err(self.no_history());
+            let pages = HistoryPages::new(self.history_files(&from)?);
+            report.history = Some(pages.check().map_err(Failure::other)?);
         }
         Ok(Self::view(&from, report))
     }
@@ -137,9 +141,7 @@ impl BackupArguments {
         access: &StoreAccess,
     ) -> Result<String, Failure> {
         let from = Location::for_reading(&self.file)?;
-        let changes = merge_history(access, &from.file)
-            .await?
-            .ok_or_else(|| self.no_history())?;
+        let changes = merge_history(access, self.history_files(&from)?).await?;
         global.render(&json!({ "changes": changes }), |_| {
             format!(
                 "Merged {changes} changes from {} into the lease history",
@@ -148,11 +150,16 @@ impl BackupArguments {
         })
     }
 
-    fn no_history(&self) -> Failure {
-        Failure::other(format!(
-            "{} has no lease history: it was not taken with --history",
-            self.file.display()
-        ))
+    fn history_files(&self, from: &Location) -> Result<Vec<HistoryFile>, Failure> {
+        let files = HistoryFile::of_backup(&from.file).map_err(Failure::other)?;
+        if files.is_empty() {
+            return Err(Failure::other(format!(
+                "{} has no lease history: it was not taken with --history, and no directory `lease-history` beside \
+                 it has any",
+                self.file.display()
+            )));
+        }
+        Ok(files)
     }
 
     /// Takes a backup from the first node that has applied everything committed so far.
@@ -194,35 +201,17 @@ impl BackupArguments {
         }
 
         progress.set_message("received, verifying");
-        Self::keep_other_cluster(&to.file, status.cluster_id)?;
+        let kept = export::keep_other_cluster(&to.file, ClusterId(status.cluster_id))
+            .map_err(|error| Failure::other(format!("cannot keep the previous backup: {error}")))?;
+        if let Some(kept) = kept {
+            output::eprint(format_args!(
+                "note: the previous backup is of another cluster; kept it as {}",
+                kept.display()
+            ));
+        }
+
         let report = draft.verify_and_persist().map_err(Failure::other)?;
         Ok(Self::view(to, report))
-    }
-
-    /// Keeps a copy of the file that is about to be replaced, if it is a backup of another cluster. After a mistake in
-    /// a recovery, it may be the only copy of the leases.
-    fn keep_other_cluster(file: &Path, cluster_id: u64) -> Result<(), Failure> {
-        let existing = Reader::open(file, drop)
-            .ok()
-            .map(|reader| reader.header.id());
-        let Some(id) = existing.filter(|id| cluster_id != 0 && id.0 != cluster_id) else {
-            return Ok(());
-        };
-
-        let kept = file.with_added_extension(id.to_string());
-        std::fs::copy(file, &kept)
-            .and_then(|_| std::fs::File::open(&kept)?.sync_all())
-            .map_err(|error| {
-                Failure::other(format!(
-                    "cannot keep the previous backup as {}: {error}",
-                    kept.display()
-                ))
-            })?;
-        output::eprint(format_args!(
-            "note: the previous backup is of another cluster; kept it as {}",
-            kept.display()
-        ));
-        Ok(())
     }
 
     fn view(location: &Location, report: ExportReport) -> BackupView {
@@ -248,37 +237,33 @@ fn progress() -> ProgressBar {
         .with_finish(indicatif::ProgressFinish::AndClear)
 }
 
-/// Sends a backup's lease history to the leader. Returns the number of changes, or `None` if it has no history.
+/// Sends lease history to the leader, and returns the number of changes. Damage is reported after the rest is sent.
 pub(crate) async fn merge_history(
     access: &StoreAccess,
-    file: &Path,
-) -> Result<Option<usize>, Failure> {
-    let mut reader = Reader::open(file, drop).map_err(Failure::other)?;
-    if !reader.has_history() {
-        return Ok(None);
-    }
-
+    files: Vec<HistoryFile>,
+) -> Result<usize, Failure> {
     let access = access.sticky();
     let status = access
         .call(async |mut store| store.status(v1::StatusRequest { stale: false }).await)
         .await?;
-    if status.cluster != reader.header.cluster {
-        let file = file.display();
-        let other = reader.header.cluster;
+    if let Some(other) = files.iter().find(|file| file.cluster != status.cluster) {
         return Err(Failure::other(format!(
-            "{file} is from cluster `{other}`, not `{}`",
+            "{} is from cluster `{}`, not `{}`",
+            other.path.display(),
+            other.cluster,
             status.cluster
         )));
     }
 
     let progress = progress().with_message("of lease history sent");
+    let mut pages = HistoryPages::new(files).peekable();
     let mut changes = 0;
     let mut first_node = None;
-    while reader.has_history() {
+    while let Some(Ok(_)) = pages.peek() {
         let mut request = v1::MergeHistoryRequest::default();
         let mut bytes = 0;
         while bytes < MERGE_BYTES
-            && let Some(page) = reader.next_page().map_err(Failure::other)?
+            && let Some(Ok(page)) = pages.next_if(Result::is_ok)
         {
             bytes += page.encoded_len();
             changes += page.changes.len();
@@ -297,7 +282,9 @@ pub(crate) async fn merge_history(
         }
         progress.inc(bytes as u64);
     }
-    Ok(Some(changes))
+
+    pages.next().transpose().map_err(Failure::other)?;
+    Ok(changes)
 }
 
 pub(crate) fn valid_message(view: &BackupView) -> String {

@@ -60,6 +60,7 @@ fn warn(answer: &v1::SearchAnswer, results: &SearchResults, is_partial: bool) {
     if let Some(found) = &answer.history {
         history::warn_missing(&found.node, &found.missing);
         history::warn_outages(&found.outages);
+        history::warn_limited(&found.limited);
         is_empty &= found.holdings.is_empty();
     }
 

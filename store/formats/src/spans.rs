@@ -2,26 +2,32 @@
 
 use leasehold_proto::v1::{Change, TimeSpan};
 
-pub(crate) fn span(from_unix_ms: u64, until_unix_ms: u64) -> TimeSpan {
+pub fn span(from_unix_ms: u64, until_unix_ms: u64) -> TimeSpan {
     TimeSpan {
         from_unix_ms,
         until_unix_ms,
     }
 }
 
-pub(crate) fn overlap(one: TimeSpan, other: TimeSpan) -> bool {
+pub fn overlap(one: TimeSpan, other: TimeSpan) -> bool {
     one.from_unix_ms <= other.until_unix_ms && other.from_unix_ms <= one.until_unix_ms
 }
 
+/// The shortest span that contains both.
+pub fn extend(old: Option<TimeSpan>, new: TimeSpan) -> TimeSpan {
+    let old = old.unwrap_or(new);
+    span(
+        old.from_unix_ms.min(new.from_unix_ms),
+        old.until_unix_ms.max(new.until_unix_ms),
+    )
+}
+
 /// Inserts a span, merging it with any that it touches.
-pub(crate) fn add(spans: &mut Vec<TimeSpan>, mut new: TimeSpan) {
+pub fn add(spans: &mut Vec<TimeSpan>, mut new: TimeSpan) {
     spans.retain(|old| {
         let touches = overlap(*old, new);
         if touches {
-            new = span(
-                new.from_unix_ms.min(old.from_unix_ms),
-                new.until_unix_ms.max(old.until_unix_ms),
-            );
+            new = extend(Some(*old), new);
         }
         !touches
     });
@@ -33,7 +39,7 @@ pub(crate) fn add(spans: &mut Vec<TimeSpan>, mut new: TimeSpan) {
 }
 
 /// The parts of `whole` not covered by `spans`. They share endpoints with the adjacent spans.
-pub(crate) fn without(whole: TimeSpan, spans: &[TimeSpan]) -> Vec<TimeSpan> {
+pub fn without(whole: TimeSpan, spans: &[TimeSpan]) -> Vec<TimeSpan> {
     let mut gaps = Vec::new();
     let mut from = whole.from_unix_ms;
     for covered in spans {
@@ -47,7 +53,7 @@ pub(crate) fn without(whole: TimeSpan, spans: &[TimeSpan]) -> Vec<TimeSpan> {
 }
 
 /// Removes the period that a page of `changes` completes from the start of `rest`, and returns it.
-pub(crate) fn take_completed(rest: &mut TimeSpan, changes: &[Change], is_last: bool) -> TimeSpan {
+pub fn take_completed(rest: &mut TimeSpan, changes: &[Change], is_last: bool) -> TimeSpan {
     // The next page may have more changes from the same millisecond.
     let reached = match changes.last() {
         Some(change) if !is_last => change.at_unix_ms.saturating_sub(1),

@@ -1,5 +1,8 @@
 //! Tests of the history on a real disk. `machine/tests/changes` covers which changes are collected.
 
+mod copies;
+mod short_leases;
+
 use std::os::unix::net::UnixDatagram;
 use std::path::Path;
 use std::sync::Arc;
@@ -239,10 +242,10 @@ fn a_backup_merges_with_surviving_history_and_the_rest_is_a_gap() {
     let lost = open(dirs[0].path(), None);
     let survivor = open(dirs[1].path(), None);
     for hour in 1..=3 {
-        let entry = || entry(hour, Renewed, 1, b"a");
+        let entry = |port: u16| entry(hour, Renewed, 1, &port.to_be_bytes());
         lost.applied(AppliedChanges {
-            changes: (0..900).flat_map(|_| entry().changes).collect(),
-            ..entry()
+            changes: (0..900).flat_map(|port| entry(port).changes).collect(),
+            ..entry(0)
         });
     }
     lost.save();
@@ -305,7 +308,7 @@ fn a_fetch_writes_each_missed_line_once_and_none_from_before_the_node() {
         late.backfill(HistoryPage {
             changes,
             complete: vec![hours(complete.0, complete.1)],
-            outages: Vec::new(),
+            ..Default::default()
         })
         .unwrap();
     }
