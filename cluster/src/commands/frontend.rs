@@ -1,5 +1,7 @@
 //! `leasehold frontend -c FILE`.
 
+use std::fs::DirBuilder;
+use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -77,7 +79,7 @@ fn process_config(mut file: FrontendFile, path: &Path) -> Result<FrontendConfig,
         interfaces: file.interfaces,
         security,
         status_socket: file.status_socket,
-        lock_file: file.lock_file.map_or(LockFile::Default, LockFile::At),
+        lock_file: lock_file(file.lock_file, file.data)?,
         journal: file.journal,
         working_set: file.working_set,
         hash_key: None,
@@ -85,6 +87,21 @@ fn process_config(mut file: FrontendFile, path: &Path) -> Result<FrontendConfig,
         leasequery: file.leasequery,
         shared_settings,
     })
+}
+
+fn lock_file(file: Option<PathBuf>, data: Option<PathBuf>) -> Result<LockFile, Failure> {
+    let (None, Some(dir)) = (&file, data) else {
+        return Ok(file.map_or(LockFile::Default, LockFile::At));
+    };
+
+    let created = DirBuilder::new().recursive(true).mode(0o700).create(&dir);
+    created.map_err(|error| {
+        Failure::other(format!(
+            "cannot create {}: {error}; change `data`",
+            dir.display()
+        ))
+    })?;
+    Ok(LockFile::At(dir.join("lock")))
 }
 
 /// A wrong certificate or address is a configuration error; a port in use is not.

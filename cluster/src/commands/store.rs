@@ -5,9 +5,11 @@ use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Arc;
+use std::time::Duration;
 
 use clap::Args;
 use leasehold_common::exit::{ExitKind, Failure};
+use leasehold_config::ConfigErrors;
 use leasehold_http::server::{HttpConfig, Node, Stats};
 use leasehold_proto::v1::SharedSettings;
 use leasehold_store::{
@@ -15,11 +17,15 @@ use leasehold_store::{
 };
 use leasehold_store_raft::OnDamage;
 use tokio::signal::unix::{Signal, SignalKind, signal};
+use tokio::task::spawn_blocking;
 
 use super::signals;
 use crate::config::{StoreFile, shared};
 use crate::logging;
 use crate::monitoring::{self, Monitored, MonitoredStore};
+
+/// How long a stopped node waits for background work, such as a backup on a mount that hangs.
+const EXIT_GRACE: Duration = Duration::from_secs(2);
 
 /// Arguments of `leasehold store`.
 #[derive(Args, Debug)]
@@ -89,7 +95,7 @@ pub(crate) fn run(command: &StoreCommand) -> Result<(), Failure> {
         .build()
         .map_err(|error| Failure::other(format!("cannot start the runtime: {error}")))?;
 
-    runtime.block_on(async {
+    let result = runtime.block_on(async {
         let hangups = signal(SignalKind::hangup())
             .map_err(|error| Failure::other(format!("cannot handle SIGHUP: {error}")))?;
         let running = Arc::new(
@@ -140,7 +146,10 @@ pub(crate) fn run(command: &StoreCommand) -> Result<(), Failure> {
                 Err(Failure::other(message))
             }
         }
-    })
+    });
+
+    runtime.shutdown_timeout(EXIT_GRACE);
+    result
 }
 
 /// Opens the metrics port and starts the HTTP API, if they are configured.
@@ -167,14 +176,11 @@ async fn reload_on_hangup(
     path: &Path,
     started: &StoreFile,
     settings: Option<SharedSettings>,
-    running: &StoreHandle,
+    running: &Arc<StoreHandle>,
 ) -> StopReason {
     while hangups.recv().await.is_some() {
         let file = StoreFile::load(path);
-        let process = file
-            .as_ref()
-            .map(|file| reloaded_process(file, path, settings.clone()));
-        if let Err(error) = running.reload(process.as_ref().map_err(ToString::to_string)) {
+        if let Err(error) = reload(running, &file, path, settings.clone()).await {
             // Log reference: The node file or a file that it names is invalid, so the previous hooks and lookups stay in
             // use. Correct it and reload again.
             tracing::error!(
@@ -205,6 +211,24 @@ async fn reload_on_hangup(
         }
     }
     std::future::pending().await
+}
+
+/// Runs on another thread, because it looks at paths that may hang, and signals must still be handled.
+async fn reload(
+    running: &Arc<StoreHandle>,
+    file: &Result<StoreFile, ConfigErrors>,
+    path: &Path,
+    started: Option<SharedSettings>,
+) -> Result<(), String> {
+    let running = Arc::clone(running);
+    let file = file.as_ref().cloned().map_err(ToString::to_string);
+    let path = path.to_owned();
+
+    let reloading = spawn_blocking(move || {
+        let process = file.map(|file| reloaded_process(&file, &path, started));
+        running.reload(process.as_ref().map_err(String::clone))
+    });
+    reloading.await.map_err(|error| error.to_string())?
 }
 
 fn reloaded_process(file: &StoreFile, path: &Path, started: Option<SharedSettings>) -> StoreConfig {

@@ -215,21 +215,14 @@ impl LeasesService {
             whole_clients,
             with_info,
         } = options;
-        let (mut updates, incarnation, mut index, since_ms) = {
+        let (mut updates, incarnation, (mut index, since_ms)) = {
             let replica = self.node.replica().lock();
             let recent = &replica.recent;
-            let latest = recent.latest();
-            let (index, since_ms) = match from {
-                None => (latest.index, 0),
-                Some(From::After(after)) => {
-                    require_own_label(&replica, after.incarnation)?;
-                    (after.index, 0)
-                }
-                Some(From::SinceUnixMs(since)) => {
-                    (recent.index_before(since).ok_or_else(not_retained)?, since)
-                }
-            };
-            (recent.updates(), latest.incarnation, index, since_ms)
+            (
+                recent.updates(),
+                recent.latest().incarnation,
+                start_of(&replica, from)?,
+            )
         };
 
         self.require_known_index(index).await?;
@@ -320,6 +313,21 @@ impl LeasesService {
                     .await
                     .ok();
             }
+        }
+    }
+}
+
+/// The log index after which a watch starts, and the Unix time before which it skips entries.
+fn start_of(replica: &Replica, from: Option<From>) -> Result<(u64, u64), Status> {
+    match from {
+        None => Ok((replica.recent.latest().index, 0)),
+        Some(From::After(after)) => {
+            require_own_label(replica, after.incarnation)?;
+            Ok((after.index, 0))
+        }
+        Some(From::SinceUnixMs(since)) => {
+            let index = replica.recent.index_before(since);
+            Ok((index.ok_or_else(not_retained)?, since))
         }
     }
 }
