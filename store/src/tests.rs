@@ -239,6 +239,7 @@ async fn unusable_export_fails_startup_or_stops_the_node() {
     refused("/export: No such file").await;
     std::fs::write(&file, "something else").unwrap();
     refused("/export: not a backup or export").await;
+    std::fs::remove_file(&file).unwrap();
     export::write(
         &Export {
             header: header("paris"),
