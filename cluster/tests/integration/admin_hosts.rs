@@ -160,7 +160,7 @@ fn hosts_are_added_imported_exported_and_removed() {
     assert!(
         run("hosts import huge.csv", 3)
             .1
-            .contains("exceeds 1024 MiB")
+            .contains("exceeds the limit of 1024 MiB")
     );
     write("all.csv", &run("hosts export", 0).0);
     assert_eq!(data("hosts import all.csv", 0)["unchanged"], 2101);

@@ -3,8 +3,7 @@
 use std::collections::hash_map::Entry;
 use std::collections::{BTreeMap, HashMap};
 use std::fs::File;
-use std::io::{self, Read};
-use std::os::fd::AsFd;
+use std::io;
 use std::path::Path;
 
 use csv::StringRecord;
@@ -14,6 +13,7 @@ use leasehold_config::{HostNotation, host_cell, spreadsheet};
 use leasehold_model::network::Network;
 use leasehold_model::network::names::{check_hostname, correct_hostname};
 use leasehold_proto::v1;
+use leasehold_proto_grpc::files::read_limited;
 
 use super::columns::{COLUMNS, Header};
 use super::mentions::Leftovers;
@@ -30,29 +30,15 @@ const BYTES_MAX: u64 = 1 << 30;
 
 /// Returns the file's text and whether its encoding was guessed. `-` is standard input.
 pub fn read(path: &Path) -> Result<(String, bool), String> {
-    let cannot_read = |error| format!("cannot read the file: {error}");
-    let check_len = |len: u64| match len {
-        ..=BYTES_MAX => Ok(()),
-        _ => Err(format!(
-            "the file exceeds {} MiB; split it and import each part",
-            BYTES_MAX >> 20
-        )),
-    };
-
-    let file = if path == Path::new("-") {
-        io::stdin().as_fd().try_clone_to_owned().map(File::from)
+    let bytes = if path == Path::new("-") {
+        read_limited(io::stdin(), BYTES_MAX)
     } else {
-        File::open(path)
+        File::open(path).and_then(|file| read_limited(file, BYTES_MAX))
     };
-    let file = file.map_err(cannot_read)?;
-    check_len(file.metadata().map_err(cannot_read)?.len())?;
-
-    // The length of a pipe is not known in advance.
-    let mut bytes = Vec::new();
-    file.take(BYTES_MAX + 1)
-        .read_to_end(&mut bytes)
-        .map_err(cannot_read)?;
-    check_len(bytes.len() as u64)?;
+    let bytes = bytes.map_err(|error| match error.kind() {
+        io::ErrorKind::FileTooLarge => format!("{error}; split it and import each part"),
+        _ => format!("cannot read the file: {error}"),
+    })?;
     spreadsheet::decode(&bytes)
 }
 
