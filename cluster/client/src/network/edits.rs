@@ -1,27 +1,23 @@
 //! Finds the edits that applying a file would undo.
 //!
 //! An edit is a version that was made from the store's copy of the network, as by the console. It is protected until an
-//! operator's own file replaces it. A file that is fetched meanwhile gets a comment, which shows that its author has
-//! seen the edit and may change it.
+//! operator's own file replaces it. A copy of a known version must not undo any later one.
 
 use std::collections::BTreeMap;
 
-use jiff::Timestamp;
 use leasehold_common::exit::Failure;
 use leasehold_common::output::sanitize;
-use leasehold_config::parser::is_json;
 use leasehold_config::{Difference, compare};
 use leasehold_model::network::Network;
 use leasehold_proto::v1::{self, VersionOrigin};
 
 use super::versions::{fetch_version, require_valid};
-use crate::{AdminError, StoreAccess};
+use crate::StoreAccess;
 
-const COMMENT_START: &str = "# Includes the edits up to network version ";
 /// Maximum number of changes that are named.
 const NAMED_MAX: usize = 20;
 
-/// A version that is an edit of the one before it.
+/// The change from one retained version to the next.
 struct Edit {
     version: u64,
     previous: u64,
@@ -29,13 +25,6 @@ struct Edit {
 }
 
 impl Edit {
-    /// The time keeps the comment from matching a version of another cluster.
-    fn comment(&self) -> String {
-        let secs = i64::try_from(self.about.at_unix_ms / 1000).unwrap_or_default();
-        let time = Timestamp::from_second(secs).unwrap_or_default();
-        format!("{COMMENT_START}{} ({time}).", self.version)
-    }
-
     fn describe(&self, difference: &Difference) -> String {
         let author = match self.about.by.as_str() {
             "" => String::new(),
@@ -47,61 +36,38 @@ impl Edit {
 
 /// The protected edits, oldest first.
 #[derive(Default)]
-pub struct Edits(Vec<Edit>);
+pub(super) struct Edits(Vec<Edit>);
 
 impl Edits {
-    /// Lists the edits that a version with this origin must not undo.
-    pub async fn fetch(
-        access: &StoreAccess,
-        origin: VersionOrigin,
-        stale: bool,
-    ) -> Result<Self, AdminError> {
-        let request = v1::ListNetworkVersionsRequest { stale };
-        let answer = access
-            .call(async |mut store| store.list_network_versions(request).await)
-            .await?;
+    /// Counts every version as an edit.
+    pub(super) fn all(versions: &[v1::NetworkVersionInfo]) -> Self {
+        let edit = |pair: &[v1::NetworkVersionInfo]| Edit {
+            version: pair[1].version,
+            previous: pair[0].version,
+            about: pair[1].about.clone().unwrap_or_default(),
+        };
+        Self(versions.windows(2).map(edit).collect())
+    }
 
+    /// The edits that a file with this origin must not undo.
+    pub(super) fn since_last_file(
+        versions: &[v1::NetworkVersionInfo],
+        origin: VersionOrigin,
+    ) -> Self {
         let mut edits = Vec::new();
-        for pair in answer.versions.windows(2) {
-            let about = pair[1].about.clone().unwrap_or_default();
-            match about.origin() {
+        for edit in Self::all(versions).0 {
+            match edit.about.origin() {
                 VersionOrigin::Unspecified => {}
                 VersionOrigin::File => edits.clear(),
                 VersionOrigin::Json if origin == VersionOrigin::Json => edits.clear(),
-                VersionOrigin::Edit | VersionOrigin::Json => edits.push(Edit {
-                    version: pair[1].version,
-                    previous: pair[0].version,
-                    about,
-                }),
+                VersionOrigin::Edit | VersionOrigin::Json => edits.push(edit),
             }
         }
-        Ok(Self(edits))
+        Self(edits)
     }
 
-    /// Adds the comment for the last edit to the text of a main file, in place of an earlier one.
-    #[must_use]
-    pub fn mark(&self, text: String) -> String {
-        let Some(last) = self.0.last().filter(|_| !is_json(&text)) else {
-            return text;
-        };
-
-        let lines = text.split_inclusive('\n');
-        let rest: String = lines
-            .filter(|line| !line.starts_with(COMMENT_START))
-            .collect();
-        format!("{}\n{rest}", last.comment())
-    }
-
-    pub(super) fn last_version(&self) -> Option<u64> {
-        self.0.last().map(|edit| edit.version)
-    }
-
-    /// The edit whose comment is in the text of a main file.
-    pub(super) fn marked_in(&self, text: &str) -> Option<u64> {
-        let mut newest_first = self.0.iter().rev();
-        newest_first
-            .find(|edit| text.contains(&edit.comment()))
-            .map(|edit| edit.version)
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_empty()
     }
 
     /// Forgets the edits up to a version that the author has seen.
@@ -109,12 +75,12 @@ impl Edits {
         self.0.retain(|edit| edit.version > version);
     }
 
-    /// Describes the parts of the edits that `changes` to the `active` network would overwrite.
+    /// Describes the parts of the edits that replacing the `active` network with `new` would overwrite.
     pub(super) async fn undone_by(
         &self,
         access: &StoreAccess,
         active: &Network,
-        changes: &[Difference],
+        new: &Network,
     ) -> Result<Vec<String>, Failure> {
         let Some(first) = self.0.first() else {
             return Ok(Vec::new());
@@ -122,7 +88,7 @@ impl Edits {
 
         // Edits that cancel each other out have left nothing to protect.
         let unedited = fetch_network(access, first.previous).await?;
-        let at_risk = overlapping(compare(&unedited, active), changes);
+        let at_risk = overlapping(compare(&unedited, active), &compare(active, new));
         if at_risk.is_empty() {
             return Ok(Vec::new());
         }

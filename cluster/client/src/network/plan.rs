@@ -3,17 +3,18 @@
 use std::collections::BTreeMap;
 
 use leasehold_common::exit::{ExitKind, Failure};
-use leasehold_config::parser::Checked;
-use leasehold_config::{ConfigError, NetworkConfig, compare, differences, resolve_against};
+use leasehold_config::parser::{Checked, is_json};
+use leasehold_config::{ConfigError, NetworkConfig, differences, resolve_against};
 use leasehold_model::network::Network;
 use leasehold_model::network::resolved_hosts;
 use leasehold_proto::v1::{self, VersionOrigin};
 use leasehold_store_core::machine::SOURCE_BYTES_MAX;
 use prost::Message;
+use serde::Deserialize;
 
 use super::change::{NetworkChange, effects};
 use super::edits::Edits;
-use super::versions::{as_file, fetch_version, require_valid};
+use super::versions::{as_file, fetch_version, list_versions, require_valid};
 use super::{joined, only, unserved};
 use crate::hosts::waits;
 use crate::json::Wire;
@@ -44,6 +45,8 @@ pub struct Proposal<'a> {
     pub origin: VersionOrigin,
     /// The version that the author has seen and that must be active, or 0.
     pub expected_version: u64,
+    /// The version that the file was fetched from, if it was.
+    pub copy_of: Option<u64>,
     /// Restricts the change to one relationship.
     pub only: Option<&'a str>,
     pub note: String,
@@ -94,7 +97,9 @@ impl Plan {
         }
 
         let active = active_network(access).await?;
-        let (unseen_edits, origin, adopts_edits) = compare_with_edits(access, &proposal).await?;
+        let based_on = active.as_ref().map_or(0, |network| network.version);
+        let (unseen_edits, origin, adopts_edits) =
+            compare_with_edits(access, &proposal, based_on).await?;
         let mut whole = file.config.to_wire_after(active.as_ref());
         warnings.extend(joined::keep(access, &mut whole, active.as_ref(), false).await?);
         let mut request = v1::ApplyNetworkRequest {
@@ -107,6 +112,11 @@ impl Plan {
             origin: origin.into(),
         };
 
+        // The whole file counts, because `only` copies its global options into links, where they would hide an edit.
+        let undone = match &active {
+            Some(old) => undone_edits(access, &unseen_edits, old, &whole).await?,
+            None => Vec::new(),
+        };
         let left_out = match only {
             Some(name) => restrict(&mut request, name, active.as_ref(), whole)?,
             None => Vec::new(),
@@ -125,12 +135,12 @@ impl Plan {
                 changed: !planned.unchanged || planned.source_changed,
                 dry_run: true,
                 version: planned.version,
-                based_on: active.as_ref().map_or(0, |network| network.version),
+                based_on,
                 differences: None,
                 effects: effects(&planned),
                 warnings,
                 disruptive: !planned.changes.is_empty() || !planned.renumbered.is_empty(),
-                undone: Vec::new(),
+                undone,
                 left_out,
                 files: None,
             },
@@ -142,8 +152,12 @@ impl Plan {
 
         if planned.unchanged {
             plan.change.differences = Some(Vec::new());
-        } else if let Some(old) = &active {
-            plan.compare(access, old, wanted, &unseen_edits).await?;
+        } else if let Some(old) = &active
+            && let Err(warning) = plan.compare(access, old, wanted).await
+        {
+            // Only a warning: the store has accepted the file, and its validation is authoritative.
+            plan.change.warnings.push(warning);
+            plan.takes_leases = true;
         }
         plan.change.disruptive |= plan.takes_leases;
 
@@ -154,45 +168,25 @@ impl Plan {
         Ok(plan)
     }
 
-    /// Adds the differences, and the effects that the store does not report.
+    /// Adds the differences, and the effects that the store does not report. Fails with the text of a warning.
     async fn compare(
         &mut self,
         access: &StoreAccess,
         active: &v1::Network,
         wanted: v1::Network,
-        unseen_edits: &Edits,
-    ) -> Result<(), Failure> {
-        let parsed = require_valid(Network::from_wire(active))
-            .and_then(|old| Ok((old, require_valid(resolve_against(active, wanted))?)));
-        let (old, new) = match parsed {
-            Ok(both) => both,
-            // The store has accepted the file, and its validation is authoritative.
-            Err(error) => {
-                self.assume_lease_loss(format!("cannot determine what will change: {error}"));
-                return Ok(());
-            }
-        };
-
-        let changes = compare(&old, &new);
-        self.change.undone = unseen_edits.undone_by(access, &old, &changes).await?;
-        self.change.differences = Some(changes.into_iter().map(|change| change.text).collect());
+    ) -> Result<(), String> {
+        let unknown = |error| format!("cannot determine what will change: {error}");
+        let old = require_valid(Network::from_wire(active)).map_err(unknown)?;
+        let new = require_valid(resolve_against(active, wanted)).map_err(unknown)?;
+        self.change.differences = Some(differences(&old, &new));
         self.change.disruptive |= changes_server(&old, &new);
 
-        match unserved::check(access, &old, &new).await {
-            Ok(unserved) => {
-                self.takes_leases |= !unserved.is_empty();
-                self.change.effects.extend(unserved);
-            }
-            Err(error) => self.assume_lease_loss(format!(
-                "cannot check whether all clients will have a running frontend: {error}"
-            )),
-        }
+        let unserved = unserved::check(access, &old, &new).await.map_err(|error| {
+            format!("cannot check whether all clients will have a running frontend: {error}")
+        })?;
+        self.takes_leases |= !unserved.is_empty();
+        self.change.effects.extend(unserved);
         Ok(())
-    }
-
-    fn assume_lease_loss(&mut self, warning: String) {
-        self.change.warnings.push(warning);
-        self.takes_leases = true;
     }
 
     /// Applies the plan. Fails unless the version that it is based on is still active.
@@ -250,26 +244,63 @@ impl Plan {
 async fn compare_with_edits(
     access: &StoreAccess,
     proposal: &Proposal<'_>,
+    active_version: u64,
 ) -> Result<(Edits, VersionOrigin, bool), AdminError> {
     if proposal.origin == VersionOrigin::Edit {
         return Ok((Edits::default(), proposal.origin, false));
     }
 
-    let mut edits = Edits::fetch(access, proposal.origin, false).await?;
-    let files = proposal.file.source.files();
-    let marked = files.first().and_then(|(_, text)| edits.marked_in(text));
-
-    // After a fetched file, or a part of one, the operator's own file may still lack the edits.
-    let is_fetched = marked.is_some() && marked == edits.last_version();
-    let origin = if is_fetched || proposal.only.is_some() {
-        VersionOrigin::Unspecified
-    } else {
-        proposal.origin
+    let versions = list_versions(access, false).await?;
+    let (mut edits, mut origin) = match proposal.copy_of {
+        Some(_) => (Edits::all(&versions), VersionOrigin::Edit),
+        None => (
+            Edits::since_last_file(&versions, proposal.origin),
+            proposal.origin,
+        ),
     };
-    let adopts_edits = origin == VersionOrigin::File && edits.last_version().is_some();
 
-    edits.forget_until(proposal.expected_version.max(marked.unwrap_or(0)));
+    // A part of a file does not take over the edits, and the rest of the file must be able to follow it.
+    if proposal.only.is_some() {
+        origin = VersionOrigin::Unspecified;
+    }
+    let adopts_edits = origin == VersionOrigin::File && !edits.is_empty();
+
+    // A later number is from another cluster.
+    let printed = printed_version(proposal.file).filter(|version| *version <= active_version);
+    edits.forget_until(proposal.copy_of.or(printed).unwrap_or(0));
+    edits.forget_until(proposal.expected_version);
     Ok((edits, origin, adopts_edits))
+}
+
+/// The version that a file names, if it was printed as JSON.
+fn printed_version(file: &Checked<NetworkConfig>) -> Option<u64> {
+    #[derive(Deserialize)]
+    struct Printed {
+        version: u64,
+    }
+
+    let files = file.source.files();
+    let (_, text) = files.first().filter(|(_, text)| is_json(text))?;
+    let printed: Printed = serde_json::from_str(text).ok()?;
+    Some(printed.version)
+}
+
+async fn undone_edits(
+    access: &StoreAccess,
+    edits: &Edits,
+    active: &v1::Network,
+    wanted: &v1::Network,
+) -> Result<Vec<String>, Failure> {
+    if edits.is_empty() {
+        return Ok(Vec::new());
+    }
+
+    // If the new configuration is invalid, the store reports the error.
+    let Ok(new) = resolve_against(active, wanted.clone()) else {
+        return Ok(Vec::new());
+    };
+    let old = require_valid(Network::from_wire(active))?;
+    edits.undone_by(access, &old, &new).await
 }
 
 /// Restricts `request` to one relationship's part of `whole`. Returns the changes that are left out.

@@ -20,6 +20,18 @@ pub async fn fetch_version(
         .await
 }
 
+/// The retained versions, oldest first.
+pub async fn list_versions(
+    access: &StoreAccess,
+    stale: bool,
+) -> Result<Vec<v1::NetworkVersionInfo>, AdminError> {
+    let request = v1::ListNetworkVersionsRequest { stale };
+    let answer = access
+        .call(async |mut store| store.list_network_versions(request).await)
+        .await?;
+    Ok(answer.versions)
+}
+
 /// A version as the text of a network file.
 pub fn as_text(stored: &v1::Network) -> Result<String, Failure> {
     network_toml(&require_valid(Network::from_wire(stored))?).map_err(Failure::other)

@@ -6,7 +6,7 @@ use axum::http::{HeaderName, StatusCode, header};
 use leasehold_client::StoreAccess;
 use leasehold_client::network::{
     NetworkChange, NetworkFile, Plan, Proposal, active_network, as_text, fetch_version,
-    keep_joined, stored_source, unless_outdated,
+    keep_joined, list_versions, stored_source, unless_outdated,
 };
 use leasehold_config::parser::Checked;
 use leasehold_config::{
@@ -78,12 +78,7 @@ async fn earlier_source(
     active: v1::Network,
     stale: bool,
 ) -> Result<Vec<v1::SourceFile>, Problem> {
-    let request = v1::ListNetworkVersionsRequest { stale };
-    let versions = access
-        .call(async |mut store| store.list_network_versions(request).await)
-        .await?
-        .versions;
-
+    let versions = list_versions(access, stale).await?;
     for info in versions.iter().rev() {
         let files = stored_source(access, info.version, stale).await?;
         if files.is_empty() {
@@ -364,6 +359,7 @@ async fn attempt(
         source,
         origin: required.map_or(origin, |_| v1::VersionOrigin::Edit),
         expected_version: query.expected_version.unwrap_or(version),
+        copy_of: None,
         only: query.only.as_deref(),
         note: query.note.clone().unwrap_or(note),
     };

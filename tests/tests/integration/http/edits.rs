@@ -86,16 +86,38 @@ fn an_older_file_is_refused_until_it_names_the_version() {
 }
 
 #[test]
-fn a_fetched_file_may_change_an_edit_but_does_not_clear_the_way_for_an_older_one() {
+fn a_fetched_file_may_change_what_it_has_seen_and_nothing_later() {
     let site = Site::start_with(1, |_| {});
     set_dns_server(&site.client("admin"), "54");
+    let dir = site.cluster.layout().dir();
+    let edit = |copy: &str, old: &str, new: &str| {
+        let file = format!("{copy}/network.toml");
+        let text = std::fs::read_to_string(dir.join(&file)).unwrap();
+        assert!(text.contains(old), "{text}");
+        std::fs::write(dir.join(&file), text.replacen(old, new, 1)).unwrap();
+        run(&site.cluster, &format!("network apply {file}")).0
+    };
 
-    let saved = ok(&site.cluster, "network show --source --dir edit");
-    let fetched = std::fs::read_to_string(site.cluster.layout().dir().join(saved.trim())).unwrap();
-    for last in ["::55", "::56"] {
-        expect_applied(&site, &fetched.replace("::54", last), "");
+    for copy in ["first", "second"] {
+        ok(
+            &site.cluster,
+            &format!("network show --source --dir {copy}"),
+        );
     }
+    assert_eq!(edit("first", "::54", "::55"), 0);
+    assert_eq!(edit("first", "::55", "::56"), 0);
+    assert_eq!(edit("second", "\"1h\"", "\"2h\""), 5);
     expect_refused(&site, NETWORK);
+
+    // This version has no source.
+    assert_eq!(apply(&site, NETWORK, "--only pair").0, 5);
+    expect_applied(
+        &site,
+        &with_dns_server("57"),
+        "--only pair --expected-version 4",
+    );
+    ok(&site.cluster, "network show --source --dir third");
+    assert_eq!(edit("third", "::56", "::58"), 0);
 }
 
 #[test]
@@ -131,6 +153,13 @@ fn rollbacks_and_changes_in_json_are_edits() {
 
     set_dns_server(&admin, "56");
     admin.put("/v1/network", &network).expect(409);
+
+    // The JSON names the version that it was read from.
+    let mut network = admin.get("/v1/network").expect(200);
+    for last in ["57", "56"] {
+        network["options"]["dns_servers"] = json!([format!("2001:db8:1::{last}")]);
+        admin.put("/v1/network", &network).expect(200);
+    }
 
     expect_applied(&site, &with_dns_server("56"), "");
     ok(&site.cluster, "network rollback 1");

@@ -273,7 +273,8 @@ fn a_relay_without_a_link_is_reported(site: &mut Site, api: &Client) {
 
 fn edits_keep_the_file(api: &Client) {
     let file = NETWORK.replace("[options]", "# For all links.\n[options]");
-    api.send("PUT", "/v1/network", "", &file).expect(200);
+    api.send("PUT", "/v1/network?expected_version=2", "", &file)
+        .expect(200);
     let source = || api.get("/v1/network/source?raw=true").text();
     let mut options = api.get("/v1/network/options").expect(200);
     options["dns_servers"] = json!(["2001:db8:1::54"]);

@@ -234,7 +234,9 @@ fn frontends_leave_and_return(admin: &Client, operator: &Client) {
 }
 
 fn clients_are_protected(admin: &Client) {
-    let refusal = put(admin, "", &NETWORK.replace("fe-", "typo-")).expect(409);
+    let version = admin.get("/v1/network").expect(200)["version"].clone();
+    let query = format!("expected_version={version}");
+    let refusal = put(admin, &query, &NETWORK.replace("fe-", "typo-")).expect(409);
     assert!(
         refusal["effects"]
             .to_string()

@@ -4,6 +4,7 @@
 //! server, an interactive run asks for confirmation. A rollback applies the old version as if it were a file.
 
 mod apply;
+mod base;
 mod source;
 mod view;
 
@@ -12,7 +13,7 @@ use std::path::PathBuf;
 use clap::Subcommand;
 use leasehold_client::StoreAccess;
 use leasehold_client::network::{
-    as_file, config_error, fetch_version, keep_joined, require_valid, source_files, stored_source,
+    config_error, fetch_version, keep_joined, list_versions, require_valid,
 };
 use leasehold_common::exit::{ExitKind, Failure};
 use leasehold_common::output;
@@ -21,7 +22,7 @@ use leasehold_model::network::Network;
 use leasehold_proto::v1;
 
 use crate::options::GlobalOptions;
-use apply::{ApplyOptions, apply};
+use apply::{ApplyOptions, apply_file, roll_back};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum NetworkAction {
@@ -121,37 +122,8 @@ pub(super) async fn run(
 ) -> Result<String, Failure> {
     let stale = global.stale;
     match action {
-        NetworkAction::Apply { file, how } => {
-            // Read before any call, so that errors in the file are reported even if no store node can be reached.
-            let file = NetworkConfig::check(file).map_err(config_error)?;
-            apply(
-                global,
-                access,
-                &file,
-                source_files(&file),
-                v1::VersionOrigin::File,
-                how,
-                how.note.clone().unwrap_or_default(),
-            )
-            .await
-        }
-        NetworkAction::Rollback { version, how } => {
-            let file = as_file(&fetch_version(access, *version, false).await?)?;
-            let note = how
-                .note
-                .clone()
-                .unwrap_or_else(|| format!("rollback to version {version}"));
-            apply(
-                global,
-                access,
-                &file,
-                stored_source(access, *version, false).await?,
-                v1::VersionOrigin::Edit,
-                how,
-                note,
-            )
-            .await
-        }
+        NetworkAction::Apply { file, how } => apply_file(global, access, file, how).await,
+        NetworkAction::Rollback { version, how } => roll_back(global, access, *version, how).await,
         NetworkAction::Show {
             version,
             source: true,
@@ -168,11 +140,7 @@ pub(super) async fn run(
             global.render(&network_view(&network), |_| file)
         }
         NetworkAction::History => {
-            let request = v1::ListNetworkVersionsRequest { stale };
-            let response = access
-                .call(async |mut store| store.list_network_versions(request).await)
-                .await?;
-            global.render_messages(&response.versions, view::versions)
+            global.render_messages(&list_versions(access, stale).await?, view::versions)
         }
         NetworkAction::Diff {
             from,

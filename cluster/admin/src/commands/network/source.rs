@@ -3,8 +3,8 @@
 use std::io::{self, Write};
 use std::path::{Component, Path};
 
-use leasehold_client::StoreAccess;
-use leasehold_client::network::{Edits, fetch_source, source_files};
+use leasehold_client::network::{as_text, fetch_source, fetch_version, source_files};
+use leasehold_client::{AdminError, StoreAccess};
 use leasehold_common::exit::Failure;
 use leasehold_common::format::Output;
 use leasehold_common::output;
@@ -12,6 +12,7 @@ use leasehold_config::NetworkConfig;
 use leasehold_proto::v1;
 use serde_json::json;
 
+use super::base;
 use crate::options::GlobalOptions;
 
 pub(super) async fn show(
@@ -23,6 +24,7 @@ pub(super) async fn show(
     if let Some(dir) = dir {
         let source = fetch_for_editing(access, version, global.stale).await?;
         let paths = save(&source.files, dir)?;
+        base::write(access, dir, source.version, global.stale).await?;
         warn_if_different(&source.files, &paths);
         return global.render(
             &json!({ "version": source.version, "paths": paths }),
@@ -48,20 +50,30 @@ pub(super) async fn show(
     global.render(&view, |_| text)
 }
 
-/// The source of a version. That of the active one gets a comment that names the edits it includes.
+/// The source of a version, or a generated file if it has none.
 async fn fetch_for_editing(
     access: &StoreAccess,
     version: u64,
     stale: bool,
 ) -> Result<v1::NetworkSource, Failure> {
-    // Listed first, so that no later edit counts as included.
-    let edits = Edits::fetch(access, v1::VersionOrigin::File, stale).await?;
-    let mut source = fetch_source(access, version, stale).await?;
-
-    if let Some(main) = source.files.first_mut().filter(|_| version == 0) {
-        main.text = edits.mark(std::mem::take(&mut main.text));
+    match fetch_source(access, version, stale).await {
+        Err(AdminError::NotFound { .. }) => {}
+        result => return Ok(result?),
     }
-    Ok(source)
+
+    let network = fetch_version(access, version, stale).await?;
+    output::eprint(format_args!(
+        "note: version {} was not applied from a file, so this one is generated and has no comments",
+        network.version
+    ));
+    let file = v1::SourceFile {
+        name: "network.toml".to_owned(),
+        text: as_text(&network)?,
+    };
+    Ok(v1::NetworkSource {
+        version: network.version,
+        files: vec![file],
+    })
 }
 
 /// Saves the files and returns their paths, the main file's first. The names come from whoever applied the version, so

@@ -107,12 +107,16 @@ impl Machine {
         self.activate_network(network, versions::unexpanded(&written), out);
         versions::save_written(&mut self.cluster, &written);
         let note = "handed over after a restore".to_owned();
-        let about = v1::VersionNote {
+        let mut about = v1::VersionNote {
             at_unix_ms: self.cluster.unix_ms,
             by: frontend.to_string(),
             note,
             ..v1::VersionNote::default()
         };
+        // It may contain edits that no file has.
+        if self.cluster.format.records_origins() {
+            about.set_origin(v1::VersionOrigin::Edit);
+        }
         versions::save_active_version(&mut self.cluster, about);
     }
 
