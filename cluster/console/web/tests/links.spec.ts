@@ -28,8 +28,7 @@ function leaseFile(): string {
   return `${rows.join("\n")}\n`;
 }
 
-const apply = (site: Site, text: string) =>
-  site.apply(site.write("network.toml", text));
+const apply = (site: Site, text: string) => site.apply(site.write("network.toml", text));
 
 // Not shared, because the pools outlive their links while they have leases.
 test.use({ cluster: "large" });
