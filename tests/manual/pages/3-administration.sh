@@ -40,7 +40,7 @@ run 'config check'
 edit_network() { sed -i -E "s/2001:db8::[0-9]+/2001:db8::$1/; $2" "$WORK"/desk/home/{,edit/}network.toml; }
 for number in 5 6 7 8 9; do
     edit_network $number ''
-    wait_until admin network apply network.toml
+    wait_until admin network apply edit/network.toml
 done
 edit_network 53 ''
 run '--dry-run' dns_servers

@@ -47,6 +47,8 @@ pub struct Proposal<'a> {
     pub expected_version: u64,
     /// The version that the file was fetched from, if it was.
     pub copy_of: Option<u64>,
+    /// The [`printed_version`] of the file as its author sent it.
+    pub printed_from: Option<u64>,
     /// Restricts the change to one relationship.
     pub only: Option<&'a str>,
     pub note: String,
@@ -266,14 +268,17 @@ async fn compare_with_edits(
     let adopts_edits = origin == VersionOrigin::File && !edits.is_empty();
 
     // A later number is from another cluster.
-    let printed = printed_version(proposal.file).filter(|version| *version <= active_version);
+    let printed = proposal
+        .printed_from
+        .filter(|version| *version <= active_version);
     edits.forget_until(proposal.copy_of.or(printed).unwrap_or(0));
     edits.forget_until(proposal.expected_version);
     Ok((edits, origin, adopts_edits))
 }
 
 /// The version that a file names, if it was printed as JSON.
-fn printed_version(file: &Checked<NetworkConfig>) -> Option<u64> {
+#[must_use]
+pub fn printed_version(file: &Checked<NetworkConfig>) -> Option<u64> {
     #[derive(Deserialize)]
     struct Printed {
         version: u64,

@@ -6,8 +6,8 @@ use axum::Json;
 use axum::response::{IntoResponse, Response};
 use leasehold_client::StoreAccess;
 use leasehold_client::network::{
-    NetworkChange, NetworkFile, active_network, as_file, fetch_version, require_valid,
-    source_files, stored_source,
+    NetworkChange, NetworkFile, active_network, as_file, fetch_version, printed_version,
+    require_valid, source_files, stored_source,
 };
 use leasehold_config::parser::{Checked, check_upload_size, is_json, uploaded_text};
 use leasehold_config::{
@@ -250,6 +250,7 @@ async fn put(call: Call) -> Result<Json<NetworkChange>, Problem> {
         let source = source_files(&file);
         let mut draft = Draft {
             source,
+            printed_from: printed_version(&file),
             file,
             origin: v1::VersionOrigin::File,
             note: String::new(),
@@ -372,6 +373,7 @@ async fn rollback(call: Call) -> Result<Json<NetworkChange>, Problem> {
             file,
             source,
             origin: v1::VersionOrigin::Edit,
+            printed_from: None,
             note: format!("rollback to version {version}"),
             edit: None,
             warnings: Vec::new(),

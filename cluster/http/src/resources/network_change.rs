@@ -241,6 +241,8 @@ pub(super) struct Draft {
     pub(super) source: Vec<v1::SourceFile>,
     /// With `If-Match`, every change is an edit instead.
     pub(super) origin: v1::VersionOrigin,
+    /// The version that a body in JSON names.
+    pub(super) printed_from: Option<u64>,
     /// Used if the request has no note.
     pub(super) note: String,
     pub(super) edit: Option<Edit>,
@@ -266,6 +268,7 @@ impl Draft {
             file,
             source,
             origin: v1::VersionOrigin::Edit,
+            printed_from: None,
             note,
             edit: Some(edit),
             warnings,
@@ -327,6 +330,7 @@ async fn attempt(
         file,
         mut source,
         origin,
+        printed_from,
         note,
         edit,
         mut warnings,
@@ -360,6 +364,7 @@ async fn attempt(
         origin: required.map_or(origin, |_| v1::VersionOrigin::Edit),
         expected_version: query.expected_version.unwrap_or(version),
         copy_of: None,
+        printed_from,
         only: query.only.as_deref(),
         note: query.note.clone().unwrap_or(note),
     };

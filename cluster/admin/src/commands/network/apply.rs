@@ -6,8 +6,8 @@ use clap::Args;
 use leasehold_client::StoreAccess;
 use leasehold_client::hosts::waits;
 use leasehold_client::network::{
-    Plan, Proposal, as_file, config_error, fetch_version, source_files, stored_source,
-    unless_outdated,
+    Plan, Proposal, as_file, config_error, fetch_version, printed_version, source_files,
+    stored_source, unless_outdated,
 };
 use leasehold_common::exit::{ExitKind, Failure};
 use leasehold_common::output;
@@ -69,6 +69,7 @@ pub(super) async fn apply_file(
         origin: v1::VersionOrigin::File,
         expected_version: options.expected_version,
         copy_of,
+        printed_from: printed_version(&file),
         only: options.only.as_deref(),
         note: options.note.clone().unwrap_or_default(),
     };
@@ -99,6 +100,7 @@ pub(super) async fn roll_back(
         origin: v1::VersionOrigin::Edit,
         expected_version: options.expected_version,
         copy_of: None,
+        printed_from: None,
         only: options.only.as_deref(),
         note: options.note.clone().unwrap_or_else(default_note),
     };
