@@ -81,6 +81,7 @@ mod tests {
         let secret = || {
             Some(v1::ReconfigureSecret {
                 octets: bytes.clone(),
+                generation: 0,
             })
         };
         let row = v1::OldRow {

@@ -91,6 +91,24 @@ fn fill(pair: &mut Pair, holders: &[Client]) -> usize {
     new.len()
 }
 
+#[test]
+fn a_restore_does_not_bring_back_a_replaced_reconfigure_secret() {
+    let mut pair = Pair::serving(network(64, 0), &BOTH);
+    let old = ReconfigureSecret::new([5; ReconfigureSecret::LEN]);
+    pair.command(Command::InitSecret(old.clone()));
+    let rows = pair.backup();
+
+    let new = old.successor([6; ReconfigureSecret::LEN]);
+    pair.command(Command::InitSecret(new.clone()));
+    pair.advance(Duration::from_secs(10));
+    pair.set_store_up(false);
+    pair.restore(rows, RestoreOptions::default());
+    assert_eq!(pair.machine.reconfigure_secret(), Some(&old));
+
+    pair.advance(TIMEOUT);
+    assert_eq!(pair.machine.reconfigure_secret(), Some(&new));
+}
+
 // Covers R11.
 #[test]
 fn frontends_rebuild_the_store_without_rows() {

@@ -76,7 +76,11 @@ impl Exchange {
     }
 
     /// Sets the secret for deriving Reconfigure keys, and the number of Reconfigure requests issued so far.
-    pub(crate) fn set_reconfigure_secret(&mut self, secret: &ReconfigureSecret, requests: u64) {
+    pub(crate) fn set_reconfigure_secret(
+        &mut self,
+        secret: &ReconfigureSecret,
+        requests: Option<u64>,
+    ) {
         self.reconfigures.set_secret(secret, requests);
     }
 

@@ -262,8 +262,8 @@ pub enum Notification {
     ReconfigureSecret {
         /// Must never be displayed (SEC-07).
         secret: ReconfigureSecret,
-        /// Number of Reconfigure requests issued so far.
-        requests: u64,
+        /// Number of Reconfigure requests issued so far, if the store has said.
+        requests: Option<u64>,
     },
     /// A request to send Reconfigure messages.
     Reconfigure(Arc<ReconfigureCommand>),

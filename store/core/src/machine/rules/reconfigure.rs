@@ -1,7 +1,7 @@
 //! Reconfigure state (RFC 9915 §18.3.11): the key derivation secret, and the number and replay value of each request
 //! (SV-405). Each frontend sends Reconfigure to the clients that it would answer.
 //!
-//! The secret is set only once. It appears only in the cluster row and in session streams (SEC-07).
+//! The secret appears only in the cluster row and in session streams (SEC-07).
 
 use crate::machine::outcome::{Applied, Audience, Outcome, ReconfigureRefusal};
 use crate::machine::tables::{Cluster, PoolTable};
@@ -11,11 +11,8 @@ use leasehold_proto::reconfigure::{
 };
 use std::sync::Arc;
 
-/// Stores a secret if there is none yet. A stored one is never replaced, because clients have keys that were
-/// derived from it.
-///
-/// Rotation would require keeping both secrets and recording in each lease which one applies, because a client
-/// that only renews never receives a new key.
+/// Stores a secret, unless the stored one is of the same or a later generation. A frontend's handover therefore
+/// replaces a secret that a restore has brought back.
 pub(crate) fn init_secret(
     cluster: &mut Cluster,
     secret: &ReconfigureSecret,
@@ -25,7 +22,9 @@ pub(crate) fn init_secret(
         return Outcome::NotBootstrapped;
     }
 
-    let kept = cluster.reconfigure.secret.is_none();
+    let kept = cluster.reconfigure.secret.as_ref().is_none_or(|stored| {
+        cluster.format.replaces_secrets() && stored.generation() < secret.generation()
+    });
     if kept {
         cluster.reconfigure.secret = Some(secret.clone());
         out.emit(

@@ -47,6 +47,8 @@ pub(super) struct Job {
 #[derive(Debug, Default)]
 pub(super) struct Reconfigures {
     pub(super) keys: Option<Keys>,
+    /// Whether clients may have keys from an earlier secret.
+    is_secret_replaced: bool,
     requests_seen: u64,
     pub(super) jobs: VecDeque<Job>,
     pub(super) clients: Clients,
@@ -59,10 +61,11 @@ pub(super) struct Reconfigures {
 }
 
 impl Reconfigures {
-    /// Sets the cluster's secret and the number of requests issued so far.
-    pub(super) fn set_secret(&mut self, secret: &ReconfigureSecret, requests: u64) {
+    /// Sets the cluster's secret and, if it is known, the number of requests issued so far.
+    pub(super) fn set_secret(&mut self, secret: &ReconfigureSecret, requests: Option<u64>) {
         self.keys = Some(Keys::new(secret));
-        self.requests_seen = requests;
+        self.is_secret_replaced = secret.generation() > 0;
+        self.requests_seen = requests.unwrap_or(self.requests_seen);
     }
 
     /// Queues a request. Returns false if the queue is full. `epoch` is the session for which record indexes are
@@ -139,6 +142,8 @@ impl Reconfigures {
         let includes_key = match message.kind {
             MessageKind::Request | MessageKind::InformationRequest => true,
             MessageKind::Solicit => message.rapid_commit && link.rapid_commit,
+            // A client that only renews would otherwise keep its old key for good.
+            MessageKind::Renew | MessageKind::Rebind => self.is_secret_replaced,
             _ => false,
         };
         if !includes_key {

@@ -11,6 +11,7 @@ use leasehold_model::session::{
     StreamEntry, UpdateRefusal, Welcome,
 };
 use leasehold_proto::lease::{LeaseState, LeaseUpdate, UpdateKind};
+use leasehold_proto::reconfigure::ReconfigureSecret;
 use leasehold_proto::time::LocalTime;
 use leasehold_proto::types::{Epoch, LogIndex, Prefix, UpdateSeq};
 use std::sync::Arc;
@@ -167,12 +168,7 @@ impl Leases {
         self.set_draining(welcome.draining);
 
         if let Some(secret) = &welcome.reconfigure_secret {
-            self.handover.kept.secret = Some(secret.clone());
-            let requests = welcome.reconfigure_commands;
-            notifications.push(Notification::ReconfigureSecret {
-                secret: secret.clone(),
-                requests,
-            });
+            self.set_secret(secret, Some(welcome.reconfigure_commands), notifications);
         }
 
         if let Some(network) = &welcome.network {
@@ -332,13 +328,8 @@ impl Leases {
                     self.set_draining(*on);
                     notifications.push(Notification::Draining { on: *on });
                 }
-                // No Reconfigure request precedes the secret.
                 StoreEvent::ReconfigureSecret(secret) => {
-                    self.handover.kept.secret = Some(secret.clone());
-                    notifications.push(Notification::ReconfigureSecret {
-                        secret: secret.clone(),
-                        requests: 0,
-                    });
+                    self.set_secret(secret, None, notifications)
                 }
                 StoreEvent::Reconfigure(order) => {
                     notifications.push(Notification::Reconfigure(Arc::clone(order)))
@@ -368,6 +359,19 @@ impl Leases {
         self.fixed.configure(network);
         self.table.configure(&mut self.session, network);
         notifications.push(Notification::Network);
+    }
+
+    fn set_secret(
+        &mut self,
+        secret: &ReconfigureSecret,
+        requests: Option<u64>,
+        notifications: &mut Vec<Notification>,
+    ) {
+        self.handover.kept.secret = Some(secret.clone());
+        notifications.push(Notification::ReconfigureSecret {
+            secret: secret.clone(),
+            requests,
+        });
     }
 
     /// Starts or stops draining. A draining frontend returns all ranges and assigns no new leases, but still renews.

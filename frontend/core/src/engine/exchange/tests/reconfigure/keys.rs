@@ -72,6 +72,32 @@ fn key_is_sent_for_request_rapid_commit_and_information_request() {
     );
 }
 
+#[test]
+fn a_renewal_brings_the_key_of_a_replaced_secret() {
+    let mut fx = fixture();
+    let request = with_reconf_accept(Msg::request().na(1, &[]));
+    let bound = fx.send(request.clone()).expect("a Reply");
+    let (_, old_key) = key_in(&bound).expect("a key");
+
+    let command = ReconfigureCommand {
+        scope: ReconfigureScope::Client(Duid::new(OTHER_DUID).unwrap()),
+        message: ReconfigureMessage::Renew,
+        number: 3,
+        replay: 0,
+    };
+    fx.event(StoreEvent::Reconfigure(Arc::new(command)));
+    let (old_replay, _) = key_in(&fx.send(request.clone()).expect("a Reply")).expect("a key");
+
+    let secret = ReconfigureSecret::new(SECRET).successor([1; 32]);
+    fx.event(StoreEvent::ReconfigureSecret(secret));
+    let address = bound.na().one().ip().to_string();
+    let renewed = fx.send(with_reconf_accept(Msg::renew().na(1, &[&address])));
+    let (replay, key) = key_in(&renewed.expect("a Reply")).expect("a key");
+
+    assert!(key != old_key && replay >= old_replay);
+    assert_eq!(key_in(&fx.send(request).expect("a Reply")).unwrap().1, key);
+}
+
 // Covers SV-307.
 #[test]
 fn no_key_if_disabled_or_secret_is_missing() {
