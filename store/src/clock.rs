@@ -22,6 +22,10 @@ pub(crate) fn unix_ms() -> u64 {
     u64::try_from(elapsed.as_millis()).unwrap_or(u64::MAX)
 }
 
+pub(crate) fn unix_secs() -> i64 {
+    (unix_ms() / 1000).cast_signed()
+}
+
 #[cfg(test)]
 mod tests {
     #[test]

@@ -46,6 +46,8 @@ pub struct StoreConfig {
     pub dns_keys: Option<PathBuf>,
     pub hooks: Vec<HookConfig>,
     pub lookups: Option<LookupsConfig>,
+    /// The name of the sign-on proxy's token, which no node of the cluster then accepts for anything else.
+    pub proxy_token_name: Option<String>,
     /// What the node reports of its file, for the leader to compare and to pass on to new nodes.
     pub shared_settings: Option<v1::SharedSettings>,
     /// Restores an empty cluster from the export of one that has permanently lost quorum.

@@ -30,7 +30,7 @@ pub(crate) fn had_cluster(config: &StoreConfig) -> bool {
 pub(crate) fn is_allowed(config: &StoreConfig) -> bool {
     let is_in_time = config
         .bootstrap_until_unix_secs
-        .is_some_and(|until| (clock::unix_ms() / 1000).cast_signed() < until);
+        .is_some_and(|until| clock::unix_secs() < until);
     is_in_time && !had_cluster(config)
 }
 

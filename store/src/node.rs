@@ -46,6 +46,7 @@ use crate::replica::search::maintain_index;
 use crate::replica::{Replica, SharedReplica};
 use crate::service::audit::attach_path;
 use crate::service::authenticate::Authenticator;
+use crate::service::credentials::CredentialsService;
 use crate::service::members;
 use crate::service::recovery::RecoveryService;
 use services::Services;
@@ -80,8 +81,7 @@ pub enum StopReason {
 pub struct StoreHandle {
     node: RaftNode<Replica>,
     replica: SharedReplica,
-    cluster: String,
-    security: Security,
+    credentials: CredentialsService,
     address: SocketAddr,
     leading: watch::Receiver<bool>,
     node_health: watch::Receiver<NodeHealth>,
@@ -148,11 +148,11 @@ impl StoreProcess {
         };
 
         let services = Services::new(&node, &config, &security, commands, forms_cluster)?;
-        services.credentials.enforce_revocations();
+        let credentials = services.credentials;
 
         let stop = CancellationToken::new();
         let (ended, stopped) = watch::channel(None);
-        let authenticator = Authenticator::new(&node, &config.cluster, &security);
+        let authenticator = Authenticator::new(&credentials);
         let server = tokio::spawn(serve(
             services.routes,
             authenticator,
@@ -175,8 +175,14 @@ impl StoreProcess {
         let mut tasks = vec![
             tokio::spawn(sampler.run(health_sender)),
             tokio::spawn(Arc::clone(&backups).run()),
-            tokio::spawn(services.credentials.clone().serve_joins(joins)),
-            tokio::spawn(services.credentials.maintain()),
+            tokio::spawn(credentials.clone().serve_joins(joins)),
+            tokio::spawn(credentials.clone().maintain()),
+            tokio::spawn(credentials.clone().remember()),
+            tokio::spawn(
+                credentials
+                    .clone()
+                    .revoke_removed(services.removed_frontends),
+            ),
             tokio::spawn(services.leases.follow()),
             tokio::spawn(crate::first_start::record(node.clone(), config.clone())),
             tokio::spawn(maintain_index(Arc::clone(node.replica()))),
@@ -195,8 +201,7 @@ impl StoreProcess {
         Ok(StoreHandle {
             node,
             replica,
-            cluster: config.cluster,
-            security,
+            credentials,
             address,
             leading,
             node_health,
@@ -423,13 +428,13 @@ impl StoreHandle {
     /// The node's certificates, with the revocations that the store has recorded.
     #[must_use]
     pub fn security(&self) -> &Security {
-        &self.security
+        &self.credentials.security
     }
 
     /// Returns a function that checks the credentials of HTTP clients. It has its own connection to the leader.
     #[must_use]
     pub fn authenticate(&self) -> Authenticate {
-        let authenticator = Authenticator::new(&self.node, &self.cluster, &self.security);
+        let authenticator = Authenticator::new(&self.credentials);
         Arc::new(move |credential| {
             let authenticator = Arc::clone(&authenticator);
             async move { authenticator.check(&credential).await }.boxed()

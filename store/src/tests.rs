@@ -35,6 +35,7 @@ fn single_node(data_dir: &Path) -> StoreConfig {
         dns_keys: None,
         hooks: Vec::new(),
         lookups: None,
+        proxy_token_name: None,
         shared_settings: None,
         bootstrap: true,
         bootstrap_until_unix_secs: None,

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 
 use clap::Args;
-use leasehold_client::{Contexts, FirstStart, StoreAccess, keep_profile_renewed};
+use leasehold_client::{Contexts, FirstStart, StoreAccess, follow_node, keep_profile_renewed};
 use leasehold_common::exit::{ExitKind, Failure};
 use leasehold_common::output;
 use leasehold_config::address::{is_loopback, peer_address};
@@ -20,7 +20,7 @@ const HEADING: &str = "Connection options";
 #[derive(Args, Debug)]
 pub struct StoreArguments {
     /// Admin profile with the store addresses and certificates [default: the current context, or
-    /// admin.toml or viewer.toml in /etc/leasehold].
+    /// admin.toml, viewer.toml or routes.toml in /etc/leasehold].
     #[arg(short = 'c', long, global = true, help_heading = HEADING, value_name = "FILE")]
     config: Option<PathBuf>,
     /// Context to use [default: LEASEHOLD_CONTEXT, or the one set by `leasehold context use`].
@@ -75,6 +75,9 @@ impl StoreArguments {
         let AdminProfile {
             store, security, ..
         } = self.profile()?;
+        if let SecurityConfig::Tls(files) = &security {
+            follow_node(files);
+        }
         let security = security
             .open()
             .map_err(|error| Failure::new(ExitKind::Configuration, error))?;
@@ -146,7 +149,7 @@ impl StoreArguments {
         Ok(())
     }
 
-    fn profile_file(&self) -> Result<Option<PathBuf>, Failure> {
+    pub(crate) fn profile_file(&self) -> Result<Option<PathBuf>, Failure> {
         Ok(match self.source()? {
             ProfileSource::File(file) => Some(file.clone()),
             ProfileSource::Context(name) => Some(Contexts::for_user()?.profile(name)?),
@@ -201,7 +204,7 @@ fn default_profile(dir: &Path) -> Option<PathBuf> {
     let is_denied = |file: &Path| {
         File::open(file).is_err_and(|error| error.kind() == ErrorKind::PermissionDenied)
     };
-    let profiles = ["admin.toml", "viewer.toml"].map(|name| dir.join(name));
+    let profiles = ["admin.toml", "viewer.toml", "routes.toml"].map(|name| dir.join(name));
     profiles
         .into_iter()
         .filter(|file| file.exists())

@@ -10,10 +10,10 @@ use leasehold_config::PACKAGE_DIR;
 use leasehold_config::parser::Source;
 use leasehold_proto_grpc::identity::check_name;
 
+use crate::local_admin::LOCAL_ADMIN_MARKER;
+
 /// Selects a context for one shell.
 pub const CONTEXT_ENV: &str = "LEASEHOLD_CONTEXT";
-/// A file beside the credentials of a store machine's own admin profile, which `join` may overwrite.
-pub const LOCAL_ADMIN_MARKER: &str = "local";
 
 /// The configuration directory, which need not exist.
 #[derive(Debug)]

@@ -138,6 +138,7 @@ impl FirstStart {
                 plan: Some(plan.clone()),
                 inspected: found.state,
                 replace_running: false,
+                revoke_tokens: false,
             };
             let started = node
                 .call_on(async |to| RecoveryClient::new(to).start_plan(request.clone()).await)

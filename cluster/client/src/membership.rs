@@ -8,6 +8,8 @@ use std::collections::BTreeSet;
 use leasehold_common::exit::{ExitKind, Failure};
 use leasehold_model::network::add_frontend;
 use leasehold_proto::v1;
+use leasehold_proto_grpc::identity::Role;
+use leasehold_proto_grpc::services::credentials_client::CredentialsClient;
 use schemars::JsonSchema;
 use serde::Serialize;
 
@@ -66,13 +68,16 @@ pub async fn is_added(
     Ok(with_frontend(old.clone(), name, relationships).map_err(refused)? == old)
 }
 
-/// Fails if the frontend cannot be retired. Returns false if it has been retired already.
+/// Fails if the frontend cannot be retired. Returns false if it has left the network already, and then makes
+/// sure that it has no access.
 pub async fn check_retirement(access: &StoreAccess, name: &str) -> Result<bool, Failure> {
     let (_, old) = fetch_active(access).await?;
     let all = sessions(access).await?;
     let new = without_frontend(old.clone(), name, &all).map_err(refused)?;
     if new == old {
         if all.iter().any(|session| session.name == name) {
+            // An earlier attempt may have been interrupted.
+            revoke(access, name).await?;
             return Ok(false);
         }
         return Err(refused(format!(
@@ -80,7 +85,12 @@ pub async fn check_retirement(access: &StoreAccess, name: &str) -> Result<bool, 
         )));
     }
 
-    // The operator role may drain but not change the network, so check with a dry run before draining.
+    // The operator role may drain, but could not finish.
+    let request = v1::ListTokensRequest::default();
+    access
+        .call_on(async |node| CredentialsClient::new(node).list_tokens(request).await)
+        .await?;
+
     let dry_run = v1::ApplyNetworkRequest {
         network: Some(new),
         dry_run: true,
@@ -95,8 +105,8 @@ pub async fn check_retirement(access: &StoreAccess, name: &str) -> Result<bool, 
     Ok(true)
 }
 
-/// Removes the frontend from the network if it has returned its ranges and reported its leases. Otherwise returns what
-/// is outstanding.
+/// Removes the frontend from the network and revokes its credentials, if it has returned its ranges and reported its
+/// leases. Otherwise returns what is outstanding.
 pub async fn remove_if_drained(
     access: &StoreAccess,
     name: &str,
@@ -133,7 +143,28 @@ pub async fn remove_if_drained(
         warn,
     )
     .await?;
+
+    revoke(access, name).await?;
     Ok(None)
+}
+
+/// Revokes the credentials of a frontend that has left the network.
+async fn revoke(access: &StoreAccess, name: &str) -> Result<(), Failure> {
+    let request = v1::RevokeCertificatesRequest {
+        role: Role::Frontend.to_string(),
+        name: name.to_owned(),
+    };
+    let revoke = async || {
+        access
+            .call_on(async |node| {
+                CredentialsClient::new(node)
+                    .revoke_certificates(request.clone())
+                    .await
+            })
+            .await
+    };
+    retry_during_election(revoke).await?;
+    Ok(())
 }
 
 /// Adds the frontend as the secondary of `relationships`. If none are given, adds it to `[auto]`, or else to every

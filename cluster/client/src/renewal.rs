@@ -4,14 +4,13 @@
 //! renewal (RFC 7031 §8).
 
 use std::fs;
-use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use leasehold_common::{output, runtime};
 use leasehold_proto::v1;
+use leasehold_proto_grpc::members;
 use leasehold_proto_grpc::services::credentials_client::CredentialsClient;
-use leasehold_proto_grpc::tls::{Material, TlsFiles, with_keys_of};
-use leasehold_proto_grpc::{files, members};
+use leasehold_proto_grpc::tls::{self, Material, TlsFiles, install_cas, install_certificate};
 use rustls_pki_types::CertificateRevocationListDer;
 use rustls_pki_types::pem::PemObject;
 use tonic::Status;
@@ -20,8 +19,11 @@ use x509_parser::num_bigint::BigUint;
 use x509_parser::prelude::{CertificateRevocationList, FromDer};
 
 use super::access::{CALL_TIMEOUT, StoreAccess};
+use super::local_admin;
 
 const POLL_SECS: i64 = 60;
+/// The interval while two CAs are trusted, because a rotation waits for every frontend at each step.
+const ROTATION_POLL_SECS: i64 = 2;
 /// The timeout per node while no renewal is due, so that a dead node hardly delays a command.
 const ROUTINE_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -33,17 +35,26 @@ pub fn keep_profile_renewed(access: &StoreAccess) {
     {
         warn(&problem);
     }
-    keep_renewed(access.clone(), warn);
+    spawn_renewal(access.clone(), warn, false);
 }
 
 /// Polls the store in a thread until the process exits. `report` receives each new reason for a failed renewal.
+///
+/// The first poll is immediate, because the CA may have been replaced while the process was not running.
 pub fn keep_renewed(access: StoreAccess, report: fn(&str)) {
+    let polls_now = access.is_renewing();
+    spawn_renewal(access, report, polls_now);
+}
+
+fn spawn_renewal(access: StoreAccess, report: fn(&str), mut polls_now: bool) {
     let spawned = std::thread::Builder::new()
         .name("renewal".to_owned())
         .spawn(move || {
             let mut reported = None;
             while let Some(material) = access.security().material() {
-                std::thread::sleep(pause(&material));
+                if !std::mem::take(&mut polls_now) {
+                    std::thread::sleep(pause(&material));
+                }
                 let problem = refresh(&access, CALL_TIMEOUT).err();
                 if let Some(new) = &problem
                     && problem != reported
@@ -65,6 +76,7 @@ pub fn keep_renewed(access: StoreAccess, report: fn(&str)) {
 fn pause(material: &Material) -> Duration {
     let now = jiff::Timestamp::now().as_second();
     let secs = match material.renew_at_unix_secs() {
+        Some(_) if material.trusted().len() > 1 => ROTATION_POLL_SECS,
         Some(due) if due > now => due - now,
         Some(due) => (material.not_after_unix_secs() - due) / 20,
         None => POLL_SECS,
@@ -72,15 +84,18 @@ fn pause(material: &Material) -> Duration {
     Duration::from_secs(secs.clamp(1, POLL_SECS).unsigned_abs())
 }
 
-/// Polls the store once. Fails only if a renewal is due.
-fn refresh(access: &StoreAccess, routine_timeout: Duration) -> Result<(), String> {
+/// Polls the store once. Fails only if a renewal is due. Must be called outside a tokio runtime.
+pub fn refresh(access: &StoreAccess, routine_timeout: Duration) -> Result<(), String> {
+    if let Some(files) = access.security().files() {
+        local_admin::follow_node(files);
+    }
     let Some((files, material)) = access.security().files().zip(access.security().material())
     else {
         return Ok(());
     };
 
     let renew_at = material.renew_at_unix_secs();
-    let is_due = renew_at.is_some_and(|due| due <= jiff::Timestamp::now().as_second());
+    let mut is_due = renew_at.is_some_and(|due| due <= jiff::Timestamp::now().as_second());
     let timeout = if is_due {
         CALL_TIMEOUT
     } else {
@@ -92,6 +107,16 @@ fn refresh(access: &StoreAccess, routine_timeout: Duration) -> Result<(), String
         let mut dialer = access.dialer();
         let mut problems = Vec::new();
         while let Ok(Some((address, node))) = tokio::time::timeout(timeout, dialer.next()).await {
+            // A handshake fails if the CA was replaced while this profile was not used.
+            if node.is_err()
+                && renew_at.is_some()
+                && let Ok(Some(joined)) =
+                    tokio::time::timeout(timeout, tls::rejoin(&address, &material)).await
+            {
+                is_due = true;
+                return joined.and_then(|joined| follow_rotation(files, joined));
+            }
+
             let response = request(node, timeout).await;
             match response.and_then(|response| save(files, renew_at.is_some(), response)) {
                 Ok(()) => return Ok(()),
@@ -139,17 +164,13 @@ fn save(files: &TlsFiles, is_renewing: bool, response: v1::RenewAnswer) -> Resul
     );
 
     // A node that is behind in a rotation sends CAs that do not cover this certificate. They are ignored.
-    if is_renewing
-        && install(files, &files.ca, &ca, |files, ca| files.ca = ca).is_ok()
-        && let Some(path) = &files.crl
-        && !is_older(crl.as_bytes(), &fs::read(path).unwrap_or_default())
-    {
-        let _ = install(files, path, &crl, |files, crl| files.crl = Some(crl));
+    if is_renewing {
+        let current = files.crl.as_ref().and_then(|path| fs::read(path).ok());
+        let is_outdated = is_older(crl.as_bytes(), &current.unwrap_or_default());
+        install_cas(files, &ca, if is_outdated { "" } else { &crl }).ok();
     }
 
-    install(files, &files.cert, &response.certificate, |files, cert| {
-        files.cert = cert
-    })?;
+    install_certificate(files, &response.certificate).map_err(|error| error.to_string())?;
     if response.refusal.is_empty() {
         Ok(())
     } else {
@@ -157,38 +178,9 @@ fn save(files: &TlsFiles, is_renewing: bool, response: v1::RenewAnswer) -> Resul
     }
 }
 
-/// Replaces one of the files if the set remains usable, so that a restart at any point finds valid credentials.
-fn install(
-    files: &TlsFiles,
-    path: &Path,
-    text: &str,
-    substitute: fn(&mut TlsFiles, PathBuf),
-) -> Result<(), String> {
-    if text.is_empty() {
-        return Ok(());
-    }
-
-    let text = with_keys_of(path, text)
-        .map_err(|error| format!("cannot read {}: {error}", path.display()))?;
-    if fs::read(path).is_ok_and(|old| old == text.as_bytes()) {
-        return Ok(());
-    }
-
-    let failed = |error: std::io::Error| {
-        format!(
-            "cannot write to the directory of {}: {}",
-            path.display(),
-            error.kind()
-        )
-    };
-
-    let trial = tempfile::NamedTempFile::new_in(path.with_file_name(".")).map_err(failed)?;
-    fs::write(&trial, &text).map_err(failed)?;
-    let mut changed = files.clone();
-    substitute(&mut changed, trial.path().to_owned());
-    Material::load(&changed).map_err(|error| error.to_string())?;
-
-    files::replace(path, &text).map_err(failed)
+fn follow_rotation(files: &TlsFiles, joined: v1::Joined) -> Result<(), String> {
+    let v1::ClusterFiles { ca, crl, .. } = joined.cluster_files.unwrap_or_default();
+    tls::switch_ca(files, &ca, &crl, &joined.certificate).map_err(|error| error.to_string())
 }
 
 /// Whether any list in `offered` is older than the same CA's list in `current`.

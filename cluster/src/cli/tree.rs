@@ -30,6 +30,7 @@ const GROUPS: [Group; 3] = [
             "top",
             "follow",
             "samples",
+            "access",
             "reconfigure",
             "frontend-status",
             "replace-machine",

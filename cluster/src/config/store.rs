@@ -177,6 +177,9 @@ fn read<'d>(mut root: Table<'d>, problems: &'d Problems<'d>) -> Option<StoreFile
         dns_keys,
         hooks,
         lookups,
+        proxy_token_name: http
+            .as_ref()
+            .and_then(|http| Some(http.proxy.as_ref()?.token_name.clone())),
         shared_settings: None,
         restore: None,
     };

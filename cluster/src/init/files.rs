@@ -11,7 +11,7 @@ use leasehold_common::exit::Failure;
 use leasehold_config::address::is_loopback;
 use leasehold_proto::v1::StoreMember;
 use leasehold_proto_grpc::files::replace;
-use leasehold_proto_grpc::identity::{Identity, Role};
+use leasehold_proto_grpc::identity::{FIRST_ADMIN, Identity, Role};
 use leasehold_proto_grpc::signer::{SIGNER_FILE, add_host_names, hosts_of};
 
 use super::site::{Node, Site};
@@ -121,7 +121,7 @@ pub(super) fn write(site: &Site, dir: &Path, packaged: bool) -> Result<(), Failu
     FirstStart::of(&dir.join("admin.toml"))
         .create()
         .map_err(|error| write_error(dir, &error))?;
-    write_role(dir, Role::Admin, "admin", texts.profile(Role::Admin))
+    write_role(dir, Role::Admin, FIRST_ADMIN, texts.profile(Role::Admin))
 }
 
 /// The host names and addresses for a certificate. Only store nodes have any.

@@ -12,7 +12,7 @@ use leasehold_proto_grpc::identity::{Identity, Role};
 use leasehold_proto_grpc::signer::{SIGNER_FILE, Signer};
 use leasehold_proto_grpc::text;
 use leasehold_proto_grpc::tls::{
-    CertificateInfo, Material, SecurityConfig, TlsFiles, certificate_info,
+    CertificateInfo, Material, SecurityConfig, TlsFiles, certificate_info, certificates_in,
 };
 use rcgen::{KeyPair, PublicKeyData};
 
@@ -23,10 +23,15 @@ use crate::setup::node_files::{NodeFiles, create_private_dir};
 
 const LIFETIME_SECS: i64 = 365 * 86_400;
 
-/// Whether `dir` has an admin profile from `init`, a token or an operator.
+/// Whether `dir` has an admin profile that does not belong to a store machine.
 pub(super) fn has_other_admin(dir: &Path) -> bool {
     let exists = |name: &&str| dir.join(name).symlink_metadata().is_ok();
+    let chain = certificates_in(&text::read_lossy(&dir.join("admin/cert.pem")).unwrap_or_default());
+    let info = chain.first().and_then(|der| certificate_info(der).ok());
+    let is_from_init = info.is_some_and(|info| info.identity.machine(info.renews).is_some());
+
     ["admin.toml", "admin/key.pem"].iter().any(exists)
+        && !is_from_init
         && !dir.join("admin").join(LOCAL_ADMIN_MARKER).exists()
 }
 

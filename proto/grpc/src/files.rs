@@ -29,7 +29,7 @@ pub fn read_limited(input: impl Read + AsFd, len_max: u64) -> io::Result<Vec<u8>
 }
 
 /// Replaces a file, as described for [`StagedFile::replacing`].
-pub fn replace(path: &Path, text: &str) -> io::Result<()> {
+pub fn replace(path: &Path, text: impl AsRef<[u8]>) -> io::Result<()> {
     StagedFile::replacing(path, text)?.commit()
 }
 
@@ -45,15 +45,19 @@ pub struct StagedFile {
 impl StagedFile {
     /// Follows symlinks and preserves owner and mode, since a node may read the file through a link or as another
     /// user. A new file is readable only by this user.
-    pub fn replacing(path: &Path, text: &str) -> io::Result<Self> {
+    pub fn replacing(path: &Path, text: impl AsRef<[u8]>) -> io::Result<Self> {
         let file = fs::canonicalize(path).unwrap_or_else(|_| path.to_owned());
         Self::new(file, text, fs::metadata(path).ok().as_ref())
     }
 
     /// Stages a file with the owner and mode of `model`, or else readable only by this user.
-    pub fn new(file: PathBuf, text: &str, model: Option<&Metadata>) -> io::Result<Self> {
+    pub fn new(
+        file: PathBuf,
+        text: impl AsRef<[u8]>,
+        model: Option<&Metadata>,
+    ) -> io::Result<Self> {
         let mut temp = NamedTempFile::new_in(parent(&file))?;
-        temp.write_all(text.as_bytes())?;
+        temp.write_all(text.as_ref())?;
 
         let mut has_owner = true;
         if let Some(model) = model {

@@ -23,6 +23,10 @@ use crate::token::api_token_hash;
 
 const METADATA_KEY: &str = "leasehold-caller-bin";
 
+/// Why a sign-on proxy's token is refused as a bearer token.
+pub const PROXY_TOKEN_ONLY: &str = "this is the proxy's token, which works only in the Leasehold-Proxy-Token header; \
+     for other uses, create a token with another name";
+
 /// What an HTTP client presented.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Credential {
@@ -60,6 +64,12 @@ pub struct Principal {
     pub session: Option<String>,
     /// Whether `identity` is a user of the proxy that owns `token`.
     pub is_proxy_user: bool,
+    /// Whether `token` belongs to a sign-on proxy, and so is good only for vouching for users.
+    pub is_proxy_token: bool,
+    /// The administrator who created `token`, or the first token of the chain that led to it.
+    pub delegated_by: String,
+    /// False if no leader has said that `token` is still valid.
+    pub is_confirmed: bool,
 }
 
 impl Principal {

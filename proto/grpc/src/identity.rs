@@ -18,6 +18,10 @@ const SCHEME: &str = "leasehold://";
 /// The host name in every store node's certificate, for gRPC libraries that insist on checking one.
 pub const STORE_HOST_NAME: &str = "leasehold-store";
 
+/// The names that `init` gives to the first store node and to the admin profile.
+const FIRST_STORE: &str = "store-1";
+pub const FIRST_ADMIN: &str = "admin";
+
 /// Longest cluster or node name, in bytes.
 pub const MAX_NAME_LENGTH: usize = 63;
 
@@ -35,17 +39,22 @@ pub enum Role {
     Operator,
     /// Read-only access.
     Viewer,
+    /// Reads the current leases and the network, for `leasehold routes`.
+    Routes,
 }
 
 impl Role {
     /// All roles, in display order.
-    pub const ALL: [Self; 5] = [
+    pub const ALL: [Self; 6] = [
         Self::Store,
         Self::Frontend,
         Self::Admin,
         Self::Operator,
         Self::Viewer,
+        Self::Routes,
     ];
+    /// The roles of everyone but nodes.
+    pub const USERS: [Self; 4] = [Self::Admin, Self::Operator, Self::Viewer, Self::Routes];
     /// Roles with read access.
     pub const READERS: [Self; 3] = [Self::Admin, Self::Operator, Self::Viewer];
     /// Roles that may perform routine operations.
@@ -65,6 +74,7 @@ impl Role {
             Self::Admin => "admin",
             Self::Operator => "operator",
             Self::Viewer => "viewer",
+            Self::Routes => "routes",
         }
     }
 }
@@ -93,7 +103,7 @@ impl FromStr for Role {
 pub enum IdentityError {
     #[error("invalid identity `{given}`: expected leasehold://CLUSTER/ROLE/NAME")]
     Malformed { given: String },
-    #[error("unknown role `{given}`: expected store, frontend, admin, operator or viewer")]
+    #[error("unknown role `{given}`: expected store, frontend, admin, operator, viewer or routes")]
     UnknownRole { given: String },
     #[error("invalid {what} `{given}`: use 1 to 63 lowercase letters, digits, `-` or `.`")]
     BadName {
@@ -210,7 +220,21 @@ impl Identity {
         }
     }
 
-    /// The node that this viewer or local administrator belongs to, and is revoked with.
+    /// The node that a certificate belongs to and is revoked with, unless it is a user's.
+    ///
+    /// `init` gives the first machine the profile `admin`. With an offline CA, that does not renew, and is kept elsewhere.
+    #[must_use]
+    pub fn machine(&self, renews: bool) -> Option<Self> {
+        match (self.role, self.name.as_str()) {
+            (Role::Store | Role::Frontend, _) => Some(self.clone()),
+            (Role::Admin, FIRST_ADMIN) if renews => {
+                Self::new(self.cluster.as_str(), Role::Store, FIRST_STORE).ok()
+            }
+            _ => self.node(),
+        }
+    }
+
+    /// The node that this viewer or local administrator is named after.
     #[must_use]
     pub fn node(&self) -> Option<Self> {
         let (role, name) = self.name.split_once('.')?;

@@ -12,6 +12,7 @@ pub mod identity;
 pub mod members;
 pub mod process;
 pub mod signer;
+pub mod succession;
 pub mod text;
 pub mod tls;
 pub mod token;

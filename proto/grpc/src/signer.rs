@@ -8,8 +8,8 @@ use std::time::Duration;
 use std::{fs, io};
 
 use rcgen::{
-    CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, Issuer, KeyPair,
-    KeyUsagePurpose, SanType, SubjectPublicKeyInfo, date_time_ymd,
+    BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa,
+    Issuer, KeyPair, KeyUsagePurpose, SanType, SubjectPublicKeyInfo, date_time_ymd,
 };
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
@@ -17,9 +17,9 @@ use x509_parser::prelude::{FromDer, X509Certificate, X509CertificationRequest};
 
 use crate::identity::{Identity, Role, STORE_HOST_NAME};
 use crate::text;
-use crate::tls::{BACKDATE_SECS, Origin};
+use crate::tls::{BACKDATE_SECS, Origin, certificates_in};
 
-/// The signer's certificate followed by its key. A store node looks for it next to its own certificate.
+/// The signer's certificate, its key, and any [endorsements](crate::succession). A store node looks for it next to its own certificate.
 pub const SIGNER_FILE: &str = "signer.pem";
 
 /// The parameters that all certificates share. `validity` is the first and last second, in Unix time.
@@ -235,6 +235,51 @@ impl Signer {
             ],
             issuer: Issuer::from_ca_cert_der(&der, key).map_err(|_| INVALID)?,
         })
+    }
+
+    /// The certificates of the CAs and signers that this one has replaced, and their endorsements.
+    #[must_use]
+    pub fn predecessors(&self) -> Vec<CertificateDer<'static>> {
+        certificates_in(&self.text).into_iter().skip(1).collect()
+    }
+
+    /// Returns the file for `next`, which replaces this signer. `cas` and `crl` are those that the node has now.
+    pub fn hand_over(
+        &self,
+        next: &Self,
+        cas: &[CertificateDer<'_>],
+        crl: &str,
+    ) -> Result<String, SignError> {
+        const KEY_END: &str = "PRIVATE KEY-----";
+        let (_, earlier) = self.text.rsplit_once(KEY_END).unwrap_or_default();
+        let mut text = format!("{}\n{}", next.text.trim_end(), earlier.trim_start());
+        if next.ca == self.ca {
+            return Ok(text);
+        }
+
+        for der in cas {
+            let Ok((_, ca)) = X509Certificate::from_der(der) else {
+                continue;
+            };
+            let subject = ca.subject().to_string();
+            if subject == self.ca {
+                let base64 = data_encoding::BASE64_MIME.encode(der).replace('\r', "");
+                text +=
+                    &format!("-----BEGIN CERTIFICATE-----\n{base64}-----END CERTIFICATE-----\n");
+            } else if subject == next.ca {
+                text += &self
+                    .endorse(ca.public_key().raw)
+                    .map_err(SignError::Certificate)?;
+            }
+        }
+        Ok(format!("{text}{}\n{crl}", self.certificate))
+    }
+
+    fn endorse(&self, key: &[u8]) -> Result<String, rcgen::Error> {
+        let mut params = base_params("leasehold", "successor", self.validity);
+        params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
+        let key = SubjectPublicKeyInfo::from_der(key)?;
+        Ok(params.signed_by(&key, &self.issuer)?.pem())
     }
 
     /// Returns a certificate chain in PEM for `key`, which is a SubjectPublicKeyInfo.

@@ -6,6 +6,7 @@
 //! - [`lookups`]: when the leader asks an outside system about a client, and what it stores.
 //! - [`election`]: which logs a leader may be elected with.
 //! - [`recovery`]: what `leasehold recover` restores after data loss.
+//! - [`credentials`]: how revocations survive such a loss.
 
 #![deny(
     clippy::disallowed_macros,
@@ -13,6 +14,7 @@
     clippy::disallowed_types
 )]
 
+pub mod credentials;
 pub mod election;
 pub mod lookups;
 pub mod machine;

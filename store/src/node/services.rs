@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use leasehold_proto_grpc::connections::Connections;
 use leasehold_proto_grpc::feed::CHUNK_LEN_MAX;
 use leasehold_proto_grpc::services::admin_server::AdminServer;
 use leasehold_proto_grpc::services::credentials_server::CredentialsServer;
@@ -18,8 +19,8 @@ use tonic_health::server::HealthReporter;
 use crate::config::{StartError, StoreConfig};
 use crate::proposal::AdminCommand;
 use crate::replica::Replica;
-use crate::service::admin::AdminService;
-use crate::service::credentials::CredentialsService;
+use crate::service::admin::{AdminService, RemovedFrontend};
+use crate::service::credentials::{CredentialsService, Memory};
 use crate::service::leases::LeasesService;
 use crate::service::members::MembersService;
 use crate::service::recovery::RecoveryService;
@@ -34,6 +35,7 @@ const WATCHES_MAX: usize = 256;
 pub(super) struct Services {
     pub(super) routes: Routes,
     pub(super) credentials: CredentialsService,
+    pub(super) removed_frontends: mpsc::Receiver<RemovedFrontend>,
     pub(super) leases: LeasesService,
     pub(super) recovery: Arc<RecoveryService>,
     pub(super) health: HealthReporter,
@@ -48,6 +50,7 @@ impl Services {
         commands: mpsc::Sender<AdminCommand>,
         forms_cluster: bool,
     ) -> Result<Self, StartError> {
+        let (removed_sender, removed_frontends) = mpsc::channel(1);
         let admin = Arc::new(AdminService {
             node: node.clone(),
             replica: Arc::clone(node.replica()),
@@ -61,13 +64,17 @@ impl Services {
             backups: Arc::new(Semaphore::new(DISK_READERS)),
             watches: Arc::new(Semaphore::new(WATCHES_MAX)),
             lists: Arc::default(),
+            removed_frontends: removed_sender,
         });
         let credentials = CredentialsService {
             admin: Arc::clone(&admin),
             security: security.clone(),
+            memory: Memory::open(config, security, node.replica()),
+            connections: Connections::new(security),
         };
         let members = MembersService {
             admin: Arc::clone(&admin),
+            credentials: credentials.clone(),
         };
 
         let leases = LeasesService::new(node.clone());
@@ -76,6 +83,7 @@ impl Services {
             node.clone(),
             config,
             Arc::clone(&session.hellos),
+            Arc::clone(&credentials.memory),
             forms_cluster,
         ));
         let (health, health_service) = tonic_health::server::health_reporter();
@@ -100,6 +108,7 @@ impl Services {
         Ok(Self {
             routes: routes.prepare(),
             credentials,
+            removed_frontends,
             leases,
             recovery,
             health,

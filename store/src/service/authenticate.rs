@@ -1,15 +1,16 @@
 //! Checks the credentials of HTTP clients, and makes such a client the caller of the RPCs forwarded for it.
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use leasehold_proto::v1;
 use leasehold_proto_grpc::connections::Connections;
-use leasehold_proto_grpc::forward::{Credential, Forwarded, Principal, until_revoked};
-use leasehold_proto_grpc::identity::{Caller, Identity, PeerInfo, Role};
-use leasehold_proto_grpc::services::credentials_client::CredentialsClient;
-use leasehold_proto_grpc::tls::{CertificateDer, Security, certificate_info};
-use leasehold_store_raft::RaftNode;
+use leasehold_proto_grpc::forward::{
+    Credential, Forwarded, PROXY_TOKEN_ONLY, Principal, until_revoked,
+};
+use leasehold_proto_grpc::identity::{Caller, PeerInfo, Role};
+use leasehold_proto_grpc::tls::{CertificateDer, certificate_info};
+use leasehold_proto_grpc::unavailable::Unavailable;
 use tokio::time::{sleep, timeout};
 use tonic::body::Body;
 use tonic::codegen::http::{Request, Response};
@@ -18,21 +19,32 @@ use tonic::{Code, Status};
 use tower::ServiceExt;
 
 use super::audit::call_name;
-use crate::clock;
-use crate::replica::Replica;
+use super::credentials::{CredentialsService, unknown_token};
+use crate::clock::unix_secs;
 
 /// The services and RPCs that accept a forwarded caller.
-const FORWARDABLE: [&str; 9] = [
+const FORWARDABLE: [&str; 10] = [
     "Admin/",
     "Leases/",
     "Members/",
     "Credentials/CreateToken",
     "Credentials/ListTokens",
+    "Credentials/ListAccess",
     "Credentials/RevokeToken",
     "Credentials/RevokeCertificates",
     "Credentials/CreateSession",
     "Credentials/DeleteSession",
 ];
+/// What a token may still do while no leader can say whether it was revoked. These reveal nothing about clients.
+const WITHOUT_LEADER: [&str; 5] = [
+    "Admin/Status",
+    "Admin/ListStoreNodes",
+    "Admin/ListFrontends",
+    "Admin/ListPools",
+    "Credentials/DeleteSession",
+];
+/// How long an open stream continues without a leader, so that it survives an election.
+const STREAM_GRACE: Duration = Duration::from_secs(5);
 /// How long a node waits for the leader's view of a token before it uses its own.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(1);
 /// How often the credential of an open stream is checked.
@@ -41,20 +53,17 @@ const RECHECK_INTERVAL: Duration = Duration::from_millis(500);
 const CHAIN_BYTES_MAX: usize = 8192;
 
 pub(crate) struct Authenticator {
-    node: RaftNode<Replica>,
-    cluster: String,
-    security: Security,
-    connections: Connections,
+    service: CredentialsService,
 }
 
 impl Authenticator {
-    pub(crate) fn new(node: &RaftNode<Replica>, cluster: &str, security: &Security) -> Arc<Self> {
-        Arc::new(Self {
-            node: node.clone(),
-            cluster: cluster.to_owned(),
-            security: security.clone(),
-            connections: Connections::new(security),
-        })
+    /// It gets its own connection to the leader.
+    pub(crate) fn new(service: &CredentialsService) -> Arc<Self> {
+        let service = CredentialsService {
+            connections: Connections::new(&service.security),
+            ..service.clone()
+        };
+        Arc::new(Self { service })
     }
 
     /// Passes a request to the services, as the forwarded caller if it names one.
@@ -63,6 +72,12 @@ impl Authenticator {
         services: Routes,
         mut request: Request<Body>,
     ) -> Response<Body> {
+        if let Some(peer) = request.extensions().get::<PeerInfo>()
+            && let Some(serial) = &peer.serial
+        {
+            self.service.memory.add_caller(serial, &peer.chain);
+        }
+
         let credential = match self.replace_caller(&mut request).await {
             Ok(credential) => credential,
             Err(status) => return status.into_http(),
@@ -106,6 +121,13 @@ impl Authenticator {
         }
 
         let principal = self.check(&credential).await?;
+        if principal.is_proxy_token && !principal.is_proxy_user {
+            return Err(Status::unauthenticated(PROXY_TOKEN_ONLY));
+        }
+        if !principal.is_confirmed && !WITHOUT_LEADER.contains(&call) {
+            return Err(unconfirmed());
+        }
+
         let caller = Caller::Authenticated(Arc::new(principal.identity.clone()));
         let serial = principal.serial.as_deref().map(Arc::from);
         request.extensions_mut().insert(PeerInfo {
@@ -120,10 +142,14 @@ impl Authenticator {
 
     /// Waits until the credential is no longer valid.
     async fn revoked(self: Arc<Self>, credential: Credential) -> Status {
+        let mut confirmed_at = Instant::now();
         loop {
             sleep(RECHECK_INTERVAL).await;
-            if let Err(status) = self.check(&credential).await {
-                return status;
+            match self.check(&credential).await {
+                Ok(principal) if principal.is_confirmed => confirmed_at = Instant::now(),
+                Ok(_) if confirmed_at.elapsed() < STREAM_GRACE => {}
+                Ok(_) => return unconfirmed(),
+                Err(status) => return status,
             }
         }
     }
@@ -151,6 +177,7 @@ impl Authenticator {
         }
 
         let material = self
+            .service
             .security
             .material()
             .ok_or("this cluster does not use certificates")?;
@@ -162,13 +189,16 @@ impl Authenticator {
         if info.not_after_unix_secs < unix_secs() {
             return Err("it has expired; renew it".to_owned());
         }
-        if info.identity.role().is_node() || info.identity.cluster() != self.cluster {
+        if !Role::READERS.contains(&info.identity.role())
+            || info.identity.cluster() != self.service.admin.cluster
+        {
             return Err(format!(
                 "{} is not an admin, operator or viewer of this cluster",
                 info.identity
             ));
         }
 
+        self.service.memory.add_caller(&info.serial, chain);
         Ok(Principal {
             identity: info.identity,
             expires_unix_secs: info.not_after_unix_secs,
@@ -176,51 +206,60 @@ impl Authenticator {
             token: None,
             session: None,
             is_proxy_user: false,
+            is_proxy_token: false,
+            delegated_by: String::new(),
+            is_confirmed: true,
         })
     }
 
-    /// Without a leader, local state decides, so that operators can still look at a cluster that has lost quorum.
+    /// Without a leader, local state decides, so that operators can still see why a cluster has lost quorum.
     async fn check_token(&self, hash: &[u8]) -> Result<Principal, Status> {
-        let v1::CheckTokenAnswer { info, parent } = match self.ask_leader(hash).await {
-            Some(answer) => answer?,
-            None => find_token(&self.node.replica().lock(), hash)?,
-        };
-        let v1::TokenInfo {
-            id,
-            role,
-            name,
-            expires_unix_secs,
-            ..
-        } = info.unwrap_or_default();
+        let from_leader = self.ask_leader(hash).await;
+        let is_confirmed = from_leader.is_some();
+        let answer = from_leader.unwrap_or_else(|| self.service.find_token(hash))?;
+        let info = answer.info.unwrap_or_default();
 
-        let identity = (role
-            .parse()
-            .and_then(|role| Identity::new(self.cluster.as_str(), role, name)))
-        .map_err(|error| Status::unauthenticated(error.to_string()))?;
-        let (token, session) = if parent.is_empty() {
-            (id, None)
+        // The leader may not have heard of a logout on this node yet.
+        if self.service.memory.is_token_revoked(&info.id) {
+            return Err(unknown_token());
+        }
+
+        let identity = self
+            .service
+            .identity(&info.role, &info.name)
+            .map_err(|status| Status::unauthenticated(status.message()))?;
+        let (token, session) = if answer.parent.is_empty() {
+            (info.id, None)
         } else {
-            (parent, Some(id))
+            (answer.parent, Some(info.id))
+        };
+        let delegated_by = if info.delegated_by.is_empty() {
+            info.created_by
+        } else {
+            info.delegated_by
         };
         Ok(Principal {
             identity,
-            expires_unix_secs,
+            expires_unix_secs: info.expires_unix_secs,
             serial: None,
             token: Some(token),
             session,
             is_proxy_user: false,
+            is_proxy_token: answer.is_proxy
+                || self.service.memory.row().proxies.contains(&info.name),
+            delegated_by,
+            is_confirmed,
         })
     }
 
     /// A follower may not have applied a token's creation or revocation yet. Neither may a leader that is still
     /// taking over, which therefore asks itself.
     async fn ask_leader(&self, hash: &[u8]) -> Option<Result<v1::CheckTokenAnswer, Status>> {
-        if self.node.replica().lock().clock.is_some() {
-            return None;
+        if self.service.admin.is_leading() {
+            return Some(self.service.find_token(hash));
         }
 
-        let address = self.node.metrics_now().leader?.address;
-        let mut leader = CredentialsClient::new(self.connections.get(&address).ok()?);
+        let mut leader = self.service.leader()?;
         let request = v1::CheckTokenRequest {
             hash: hash.to_vec(),
         };
@@ -235,26 +274,9 @@ impl Authenticator {
     }
 }
 
-/// Looks up an API token or a session in this node's state.
-pub(super) fn find_token(replica: &Replica, hash: &[u8]) -> Result<v1::CheckTokenAnswer, Status> {
-    if replica.machine.cluster().is_none() {
-        return Err(Status::unavailable(
-            "this node has not joined a cluster yet",
-        ));
-    }
-
-    let row = replica.machine.api_token(hash, unix_secs()).ok_or_else(|| {
-        Status::unauthenticated(
-            "the token or session is unknown, revoked or expired: log in again, or create a token with \
-             `leasehold token create --api`",
-        )
-    })?;
-    Ok(v1::CheckTokenAnswer {
-        info: row.info.clone(),
-        parent: row.parent.clone(),
-    })
-}
-
-pub(super) fn unix_secs() -> i64 {
-    (clock::unix_ms() / 1000).cast_signed()
+fn unconfirmed() -> Status {
+    Unavailable::Election.status(
+        "this node has no leader, so it cannot tell whether the token was revoked, and shows only status and \
+         health: try again, or run `leasehold --stale` as root on a store machine",
+    )
 }

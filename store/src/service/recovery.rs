@@ -26,6 +26,7 @@ use tonic::{Request, Response, Status, Streaming};
 
 use super::admin::view;
 use super::audit::{AuditedCall, authorize};
+use super::credentials::Memory;
 use super::hellos::Hellos;
 use crate::config::StoreConfig;
 use crate::plans::{Plans, export_of};
@@ -47,6 +48,7 @@ pub(crate) struct RecoveryService {
     node: RaftNode<Replica>,
     config: StoreConfig,
     hellos: Arc<Hellos>,
+    memory: Arc<Memory>,
     /// Whether the node was started with permission to bootstrap a cluster.
     forms_cluster: bool,
     plans: Plans,
@@ -61,12 +63,14 @@ impl RecoveryService {
         node: RaftNode<Replica>,
         config: &StoreConfig,
         hellos: Arc<Hellos>,
+        memory: Arc<Memory>,
         forms_cluster: bool,
     ) -> Self {
         Self {
             node,
             config: config.clone(),
             hellos,
+            memory,
             forms_cluster,
             plans: Plans::new(&config.data_dir),
             busy: Mutex::new(()),
@@ -287,6 +291,19 @@ impl RecoveryService {
             )));
         }
 
+        self.memory.update();
+        if request.revoke_tokens {
+            self.memory.revoke_tokens();
+        }
+        // A node that has never been able to write the file brings no token back.
+        if let Err(error) = self.memory.save().await
+            && self.memory.saved_unix_ms().is_some()
+        {
+            return Err(Status::failed_precondition(format!(
+                "{name} cannot write {error}"
+            )));
+        }
+
         self.plans
             .save(&v1::SavedPlan {
                 plan: Some(plan),
@@ -403,6 +420,7 @@ impl Recovery for RecoveryService {
             is_membership_settled: !self.node.settled_voters().is_empty(),
             rival: metrics.rival.clone().unwrap_or_default(),
             bootstraps: self.config.bootstrap || self.config.restore.is_some(),
+            credentials_saved_unix_ms: self.memory.saved_unix_ms().unwrap_or(0),
             keeps_history: history.is_some(),
             history: history.map_or_else(Vec::new, |history| history.recorded(clock::unix_ms())),
             first_start: self.forms_cluster

@@ -101,6 +101,7 @@ impl Cluster {
             dns_keys: None,
             hooks: Vec::new(),
             lookups: None,
+            proxy_token_name: None,
             shared_settings: None,
             bootstrap: true,
             bootstrap_until_unix_secs: None,

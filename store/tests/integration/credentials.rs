@@ -25,6 +25,7 @@ async fn start() -> (Cluster, String) {
     let ca = TestCa::new();
     let request = v1::InstallSignerRequest {
         signer: ca.signer(),
+        ..Default::default()
     };
     let cluster = Cluster::start(Some(ca)).await;
     cluster.apply_network(network()).await;
@@ -58,7 +59,7 @@ async fn token(cluster: &Cluster, role: &str, name: &str) -> Token {
         ttl_secs: 600,
         uses: 1,
         certificate_secs: 3600,
-        api: false,
+        ..Default::default()
     };
     admin(cluster, async |mut store| {
         store.create_token(request.clone()).await

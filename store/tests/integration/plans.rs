@@ -69,6 +69,7 @@ async fn request(
         plan: Some(plan),
         inspected: inspect(cluster, node).await.state,
         replace_running: true,
+        revoke_tokens: false,
     }
 }
 

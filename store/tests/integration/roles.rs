@@ -108,10 +108,10 @@ fn table() -> BTreeMap<String, Vec<Role>> {
         .filter(|line| line.starts_with("| `") && line.contains("/"));
     let rows = rows.filter_map(|line| {
         let cells: Vec<&str> = line.split('|').map(str::trim).collect();
-        let [_, call, store, frontend, admin, operator, viewer, _] = cells[..] else {
+        let [_, call, store, frontend, admin, operator, viewer, routes, _] = cells[..] else {
             return None;
         };
-        let cells = [store, frontend, admin, operator, viewer];
+        let cells = [store, frontend, admin, operator, viewer, routes];
         let allowed = Role::ALL
             .into_iter()
             .zip(cells)
@@ -127,7 +127,7 @@ fn direct(cluster: &Cluster, node: &str, role: Role) -> StoreChannel {
     let name = match role {
         Role::Store => "s2",
         Role::Frontend => "fe-a",
-        Role::Admin | Role::Operator | Role::Viewer => "somebody",
+        Role::Admin | Role::Operator | Role::Viewer | Role::Routes => "somebody",
     };
     StoreChannel::new(cluster.channel(node, role, name), OnBehalfOf::default())
 }

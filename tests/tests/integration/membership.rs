@@ -2,11 +2,13 @@
 //!
 //! `LEASEHOLD_MEMBERSHIP_RATE` sets the renewals per second.
 
+mod access;
 mod bootstrap;
 mod clients;
 mod clocks;
 mod joining;
 mod replacing;
+mod rotation;
 mod shared_settings;
 mod site;
 mod two_machines;

@@ -28,7 +28,6 @@ use leasehold_common::output;
 use leasehold_config::address::peer_address;
 use leasehold_proto_grpc::identity::Role;
 use leasehold_proto_grpc::tls::TlsFiles;
-use online::TOKENS_STAY_VALID;
 
 use crate::connection::StoreArguments;
 
@@ -66,7 +65,7 @@ enum CertsAction {
         /// CA directory.
         #[arg(long)]
         dir: PathBuf,
-        /// Role: store, frontend, admin, operator or viewer.
+        /// Role: store, frontend, admin, operator, viewer or routes.
         #[arg(long)]
         role: Role,
         /// Node or user name (lowercase letters, digits, `-` and `.`).
@@ -109,8 +108,8 @@ enum CertsAction {
     },
     /// Revoke a certificate, or all certificates of a node or user.
     ///
-    /// Without --dir, the store records the revocation and enforces it within seconds. With --dir, the command
-    /// updates crl.pem in the CA directory, which you must then copy to every node.
+    /// With --name, this does what `leasehold access revoke` does. With --dir, it also updates crl.pem in the CA
+    /// directory, which you must then copy to every node.
     Revoke {
         /// CA directory.
         #[arg(long)]
@@ -144,11 +143,13 @@ enum CertsAction {
     },
     /// Replace the CA and all certificates without downtime.
     ///
-    /// Run `trust`, `reissue` and `finish` in that order, and copy the changed files to each machine after
-    /// every step. All steps are safe to repeat. `reissue` and `finish` exit with code 7 if they would lock
-    /// out a node or user.
-    #[command(subcommand)]
-    Rotate(Box<rotate::Step>),
+    /// On a site with join tokens, run this without a subcommand. If it is interrupted, run it again.
+    ///
+    /// With an offline CA, run `trust`, `reissue` and `finish` in that order, and copy the changed files to each
+    /// machine after every step. All steps are safe to repeat.
+    ///
+    /// Exits with code 7 if it would lock out a node or user.
+    Rotate(Box<rotate::RotateCommand>),
 }
 
 /// Runs `leasehold certs`. A failure leaves no partially written files.
@@ -204,7 +205,7 @@ pub fn run(command: CertsCommand) -> Result<(), Failure> {
             host,
             days,
         } => renew(&dir, &files, &host, days)?,
-        CertsAction::Rotate(step) => return rotate::run(&step),
+        CertsAction::Rotate(command) => return rotate::run(&command),
         CertsAction::Show { file } => inspect(&file)?,
         CertsAction::Signer { dir, guard } => online::install_signer(&dir, &guard)?,
         CertsAction::Revoke {
@@ -219,8 +220,8 @@ pub fn run(command: CertsCommand) -> Result<(), Failure> {
             file,
             role,
             name,
-            ..
-        } => revoke_offline(&dir.unwrap_or_default(), file, role, name)?,
+            store,
+        } => revoke_offline(&dir.unwrap_or_default(), file, role.zip(name), &store)?,
     };
     output::print(message.trim_end_matches('\n'))
 }
@@ -270,12 +271,12 @@ fn renew(dir: &Path, files: &[PathBuf], hosts: &[String], days: u32) -> Result<S
 fn revoke_offline(
     dir: &Path,
     file: Option<PathBuf>,
-    role: Option<Role>,
-    name: Option<String>,
+    owner: Option<(Role, String)>,
+    store: &StoreArguments,
 ) -> Result<String, Failure> {
     let ca = CertificateAuthority::open(dir)?;
-    let revoked = match (file, role, name) {
-        (None, Some(role), Some(name)) => {
+    let revoked = match owner {
+        Some((role, name)) => {
             let (who, copies) = ca.revoke_all(role, &name)?;
             let files: String = copies
                 .iter()
@@ -283,14 +284,22 @@ fn revoke_offline(
                 .collect();
             format!(
                 "these certificates issued to {who}:\n{files}To revoke a certificate that is not \
-                 listed, specify its file"
+                 listed, specify its file.\n{}",
+                online::revoke_in_store_too(store, &ca, role, &name)
             )
         }
-        (file, ..) => ca.revoke(&file.unwrap_or_default())?.to_string(),
+        None => {
+            let who = ca.revoke(&file.unwrap_or_default())?;
+            format!(
+                "{who}.\nIts other certificates and its tokens stay valid. To end all its access, run \
+                 `leasehold access revoke {}`.",
+                who.name()
+            )
+        }
     };
 
     Ok(format!(
-        "Revoked {revoked}.\n{TOKENS_STAY_VALID}\nCopy {} to every node, replacing the existing list. Within \
+        "Revoked {revoked}\nCopy {} to every node, replacing the existing list. Within \
          seconds, nodes close and reject connections that use a revoked certificate; no restart \
          is needed.\nIf you revoked a frontend's certificate, also stop the frontend. Otherwise \
          it keeps serving clients until its autonomy expires.",

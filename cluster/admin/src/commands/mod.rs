@@ -3,6 +3,7 @@
 //! To add one, write its module (`ranges` is a small example), then add a variant to `Action` and an arm to
 //! `execute`. If it only reads, also list it in `Action::kind`. If it lists a resource, add it to `resources`.
 
+pub(crate) mod access;
 pub mod audit;
 pub(crate) mod backup;
 mod check;
@@ -250,8 +251,8 @@ pub(crate) enum Action {
     },
     /// Declare a machine lost, and print the command that sets up its replacement.
     ///
-    /// Declares its frontend down, and creates join tokens for the same names. Joining revokes the old nodes'
-    /// certificates. The store needs a quorum and a signing key. It is safe to run this command again.
+    /// Revokes the machine's certificates and profiles, declares its frontend down, and creates join tokens for
+    /// the same names. The store needs a quorum and a signing key. It is safe to run this command again.
     ///
     /// If the frontend is still running and is only disconnected from the store, an address may be assigned
     /// twice.
@@ -259,6 +260,11 @@ pub(crate) enum Action {
     /// Apply, show, compare or roll back the network configuration.
     #[command(subcommand)]
     Network(NetworkAction),
+    /// List who has access, with what and until when, or revoke a user or node.
+    Access {
+        #[command(subcommand)]
+        action: Option<access::AccessAction>,
+    },
     /// Create, list or revoke tokens for `leasehold join` and the HTTP API.
     Tokens {
         #[command(subcommand)]
@@ -281,6 +287,9 @@ impl Action {
             | Self::Events { .. }
             | Self::Nodes { action: None }
             | Self::Audit { .. }
+            | Self::Access {
+                action: None | Some(access::AccessAction::List),
+            }
             | Self::Tokens {
                 action: None | Some(token::TokenAction::List),
             }
@@ -372,6 +381,7 @@ pub(crate) async fn execute(
         Action::ReplaceMachine(arguments) => {
             replace_machine::run(global, &access.sticky(), arguments).await
         }
+        Action::Access { action } => access::run(global, access, action.as_ref()).await,
         Action::Tokens { action } => {
             token::run(
                 global,

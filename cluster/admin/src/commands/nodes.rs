@@ -348,8 +348,8 @@ fn removal_plan(name: &str, nodes: &[v1::StoreNodeInfo]) -> String {
         .saturating_sub(voters.len() / 2 + 1);
     let names: Vec<&str> = voters.iter().map(|node| node.name.as_str()).collect();
     format!(
-        "{name} will {first}leave the store and shut down. Its data directory cannot be reused. Remaining \
-         voters: {}. The store can tolerate losing {spare} more of them.",
+        "{name} will {first}leave the store and shut down. Its data directory cannot be reused, and its machine's \
+         certificate and profiles are revoked. Remaining voters: {}. The store can tolerate losing {spare} more of them.",
         names.join(", ")
     )
 }

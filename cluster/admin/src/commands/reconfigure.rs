@@ -2,7 +2,7 @@
 //!
 //! The store counts the eligible clients, and the frontends send the messages.
 
-use clap::{Args, ValueEnum};
+use clap::{Args, Subcommand, ValueEnum};
 use leasehold_client::StoreAccess;
 use leasehold_client::json::Wire;
 use leasehold_client::selectors::parse_duid;
@@ -15,12 +15,23 @@ use crate::options::GlobalOptions;
 
 /// Whom, and for what.
 #[derive(Args, Debug)]
+#[command(subcommand_negates_reqs = true)]
 pub(crate) struct ReconfigureCommand {
     #[command(flatten)]
     whom: TargetArgs,
     /// Message that the clients should send in response.
-    #[arg(long, value_enum)]
-    message: Message,
+    #[arg(long, value_enum, required = true)]
+    message: Option<Message>,
+    #[command(subcommand)]
+    action: Option<ReconfigureAction>,
+}
+
+#[derive(Debug, Subcommand)]
+enum ReconfigureAction {
+    /// Replace the secret behind all reconfigure keys, for example after a backup has leaked.
+    ///
+    /// Each client gets a new key when it next renews, and ignores Reconfigure messages until then.
+    ReplaceSecret,
 }
 
 #[derive(Args, Debug)]
@@ -63,7 +74,7 @@ impl Message {
 }
 
 impl ReconfigureCommand {
-    fn request(&self) -> v1::ReconfigureRequest {
+    fn request(&self, message: Message) -> v1::ReconfigureRequest {
         let TargetArgs {
             duid,
             link,
@@ -81,7 +92,7 @@ impl ReconfigureCommand {
             .or_else(|| all.then_some(Whom::Everyone(true)));
         v1::ReconfigureRequest {
             whom,
-            message: self.message as i32,
+            message: message as i32,
         }
     }
 }
@@ -92,7 +103,11 @@ pub(super) async fn run(
     access: &StoreAccess,
     arguments: &ReconfigureCommand,
 ) -> Result<String, Failure> {
-    let request = arguments.request();
+    let (None, Some(message)) = (&arguments.action, arguments.message) else {
+        return replace_secret(global, access).await;
+    };
+
+    let request = arguments.request(message);
     let response = access
         .call(async |mut store| store.reconfigure(request.clone()).await)
         .await?;
@@ -102,7 +117,22 @@ pub(super) async fn run(
             "Reconfigure request {}: asking the clients of {} leases to send {}",
             answer.number,
             answer.leases,
-            arguments.message.name()
+            message.name()
         )
+    })
+}
+
+async fn replace_secret(global: &GlobalOptions, access: &StoreAccess) -> Result<String, Failure> {
+    let request = v1::ReplaceReconfigureSecretRequest {};
+    let answer = access
+        .call(async |mut store| store.replace_reconfigure_secret(request).await)
+        .await?;
+
+    global.render(&Wire(answer), |Wire(answer)| {
+        let outcome = match answer.changed {
+            true => "Replaced the Reconfigure secret. Clients get a new key when they next renew.",
+            false => "Nothing was changed, because no link has ever used Reconfigure.",
+        };
+        outcome.to_owned()
     })
 }

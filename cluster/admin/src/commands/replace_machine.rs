@@ -107,6 +107,7 @@ pub(super) async fn run(
             uses: 1,
             certificate_secs: arguments.cert_lifetime,
             api: false,
+            replaces: true,
         };
         tokens.push(token::create(access, &request).await?.token);
     }
@@ -118,6 +119,13 @@ pub(super) async fn run(
         options = interface_options(&cluster, name).unwrap_or_default();
     } else {
         warn_of_down_frontends(&cluster);
+    }
+
+    output::eprint("Revoked the old machine's certificates and profiles.");
+    if machine.node.is_some() {
+        output::eprint(
+            "If its disk may be in other hands, run `leasehold certs rotate` once it is replaced.",
+        );
     }
 
     output::eprint("Run this on the new machine, and keep it secret:");

@@ -29,7 +29,7 @@ pub(crate) enum TokenAction {
         /// Do nothing if an API token with this name and role exists and has not expired.
         #[arg(long, requires = "api")]
         if_missing: bool,
-        /// Role: store, frontend, admin, operator or viewer.
+        /// Role: store, frontend, admin, operator, viewer or routes.
         #[arg(long)]
         role: Role,
         /// Name of the API token, or name to join as, which revokes its earlier certificates [default: any unused name].
@@ -50,7 +50,7 @@ pub(crate) enum TokenAction {
     /// Revoke a token.
     ///
     /// This ends an API token's console sessions. Certificates that were issued with a join token remain valid;
-    /// see `leasehold certs revoke`.
+    /// see `leasehold access revoke`.
     Revoke {
         /// Token ID, or the token itself.
         #[arg(value_parser = parse_id)]
@@ -115,7 +115,10 @@ pub(super) async fn create(
         .await
 }
 
-async fn list(access: &StoreAccess, stale: bool) -> Result<Vec<v1::TokenInfo>, AdminError> {
+pub(super) async fn list(
+    access: &StoreAccess,
+    stale: bool,
+) -> Result<Vec<v1::TokenInfo>, AdminError> {
     let request = v1::ListTokensRequest { stale };
     let answer = access
         .call_on(async |node| CredentialsClient::new(node).list_tokens(request).await)
@@ -158,6 +161,7 @@ pub(super) async fn run(
                 uses,
                 certificate_secs,
                 api: *api,
+                replaces: false,
             };
 
             if *if_missing && let Some(existing) = find_existing(access, &request).await? {

@@ -15,6 +15,7 @@ use leasehold_store_core::recovery::{
 use leasehold_store_formats::export::Export;
 use tonic::{Code, Status};
 
+use super::access::revokes_tokens;
 use super::survey::client;
 
 const PIECE_BYTES: usize = 256 << 10;
@@ -93,6 +94,7 @@ pub(super) async fn run(
             plan: Some(plan.clone()),
             inspected: node.info.state,
             replace_running,
+            revoke_tokens: revokes_tokens(survey, options),
         };
         client(node, access)?
             .start_plan(request)

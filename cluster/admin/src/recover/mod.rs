@@ -3,6 +3,7 @@
 //! `survey`, `sources` and `history` collect what survived, `leasehold_store_core::recovery` decides what to do, and `report`
 //! explains it. Only `execute` changes anything.
 
+mod access;
 mod arguments;
 mod execute;
 mod history;

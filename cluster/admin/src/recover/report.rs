@@ -13,6 +13,7 @@ use leasehold_store_core::recovery::{
 };
 use serde::Serialize;
 
+use super::access;
 use super::history::SavedHistory;
 use crate::datetime;
 
@@ -312,6 +313,7 @@ fn describe_restore(
         );
     }
     lines.extend(losses(restore, source, options));
+    lines.push(access::describe(survey, options));
     lines.extend(history.describe(survey));
     lines.extend(risks(options));
     lines.extend(forecast(restore, source, options));
@@ -418,7 +420,6 @@ fn losses(restore: &Restore, source: Option<&Source>, options: &Options) -> Vec<
         }
     };
     lines.push(format!("Lost: {lost}"));
-    lines.push("Any API tokens and join tokens must be created again.".to_owned());
 
     if !missing.is_empty() {
         lines.push(format!(

@@ -126,6 +126,15 @@ impl Admin for Node {
         Ok(Response::new(Box::pin(leases)))
     }
 
+    async fn replace_reconfigure_secret(
+        &self,
+        _: Request<v1::ReplaceReconfigureSecretRequest>,
+    ) -> Result<Response<v1::ReplaceReconfigureSecretAnswer>, Status> {
+        Err(Status::unimplemented(
+            "tests/tests/integration/http covers this with a real store",
+        ))
+    }
+
     async fn find_lease(
         &self,
         _: Request<v1::FindLeaseRequest>,

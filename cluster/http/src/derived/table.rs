@@ -84,6 +84,12 @@ fn streams() -> Vec<Route> {
 fn actions() -> Vec<Route> {
     vec![
         rpc("POST /v1/reconfigure", "Admin/Reconfigure").unary(),
+        rpc(
+            "POST /v1/reconfigure/replace-secret",
+            "Admin/ReplaceReconfigureSecret",
+        )
+        .confirm("Clients ignore Reconfigure messages until they have renewed.")
+        .unary(),
         rpc("POST /v1/lookups/refresh", "Admin/RefreshLookup").unary(),
         rpc("POST /v1/lookups/forget", "Admin/ForgetLookup").unary(),
         rpc("POST /v1/lookups/confirm", "Admin/ConfirmLookup").unary(),
@@ -162,10 +168,17 @@ fn nodes() -> Vec<Route> {
 
 fn credentials() -> Vec<Route> {
     vec![
+        rpc("GET /v1/access", "Credentials/ListAccess").list(&["owner", "kind", "id"]),
+        rpc("DELETE /v1/access/{name}", "Credentials/RevokeCertificates")
+            .confirm(
+                "The node or user loses access, and so do the tokens that the user has created.",
+            )
+            .unary(),
         rpc("GET /v1/tokens", "Credentials/ListTokens").list(&["name", "id"]),
         rpc("POST /v1/tokens", "Credentials/CreateToken")
             .summary("Creates an API token.")
             .fixed("api", true)
+            .fixed("replaces", false)
             .fixed("uses", 0)
             .fixed("certificate_secs", 0)
             .or("ttl_secs", 90 * DAY_SECS)
@@ -184,7 +197,7 @@ fn credentials() -> Vec<Route> {
             "POST /v1/certificates/revoke",
             "Credentials/RevokeCertificates",
         )
-        .confirm("The node or user loses access until it has a new certificate.")
+        .confirm("The node or user loses access, and so do the tokens that the user has created.")
         .unary(),
     ]
 }

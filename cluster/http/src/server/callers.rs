@@ -6,7 +6,7 @@ use std::sync::{Arc, OnceLock};
 use axum::http::header::{AUTHORIZATION, COOKIE};
 use axum::http::{HeaderMap, StatusCode};
 use leasehold_client::StoreAccess;
-use leasehold_proto_grpc::forward::{Authenticate, Credential, Forwarded};
+use leasehold_proto_grpc::forward::{Authenticate, Credential, Forwarded, PROXY_TOKEN_ONLY};
 use leasehold_proto_grpc::identity::{Identity, Role};
 use leasehold_proto_grpc::tls::CertificateDer;
 use schemars::JsonSchema;
@@ -106,10 +106,8 @@ impl Callers {
                     let credential = own_credential(headers, peer, name)?;
                     let principal = authenticate(credential.clone()).await?;
                     // A proxy that is set up this way would give every visitor its own role.
-                    if proxy.as_ref().is_some_and(|proxy| proxy.owns(&principal)) {
-                        return Err(refused(&format!(
-                            "this is the proxy's token; send it in the {TOKEN_HEADER} header"
-                        )));
+                    if principal.is_proxy_token {
+                        return Err(refused(PROXY_TOKEN_ONLY));
                     }
                     (credential, principal)
                 };

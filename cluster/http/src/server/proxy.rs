@@ -61,7 +61,7 @@ impl ProxyConfig {
     }
 
     /// Whether the principal presented the proxy's token.
-    pub(super) fn owns(&self, principal: &Principal) -> bool {
+    fn owns(&self, principal: &Principal) -> bool {
         principal.token.is_some()
             && principal.session.is_none()
             && principal.identity.name() == self.token_name

@@ -63,7 +63,7 @@ async fn log_out(call: Call) -> Result<impl IntoResponse, Problem> {
         .call_on(async |node| CredentialsClient::new(node).delete_session(request).await)
         .await;
 
-    // The browser forgets the session even if the store has no quorum.
+    // The browser forgets the session even if the store could not end it.
     Ok((
         set_cookie(&caller(&call), "", 0),
         ended.map(|_| StatusCode::NO_CONTENT).map_err(Problem::from),

@@ -14,6 +14,7 @@ use prost::Message;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::verify_server_cert_signed_by_trust_anchor;
 use rustls::crypto::{self, WebPkiSupportedAlgorithms, ring};
+use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
 use rustls::{
@@ -28,7 +29,9 @@ use tonic::{Code, Status};
 
 use super::connect::CONNECT_TIMEOUT;
 use super::error::explain_io;
+use super::material::Material;
 use super::verify::{ExpectedServer, certificate_info, key_hash, refused};
+use crate::succession::is_endorsed;
 use crate::token::Token;
 use crate::unavailable::LEADER_METADATA;
 
@@ -103,7 +106,11 @@ pub async fn join(token: &Token, mut request: JoinRequest) -> Result<Joined, Sta
                 continue;
             }
 
-            let result = timeout(RETRY_TIMEOUT, exchange(&address, token.ca_hash, &request)).await;
+            let result = timeout(
+                RETRY_TIMEOUT,
+                exchange(&address, Some(token.ca_hash), &request),
+            )
+            .await;
             let why = match result.unwrap_or_else(|elapsed| Err(elapsed.into())) {
                 Ok(JoinAnswer {
                     joined: Some(joined),
@@ -158,9 +165,34 @@ pub async fn join(token: &Token, mut request: JoinRequest) -> Result<Joined, Sta
     }
 }
 
+/// Asks one node to renew a certificate whose CA was replaced. Returns `None` if the node is unreachable, or its CA does
+/// not succeed one that `material` trusts.
+///
+/// The server cannot be verified beforehand, which is safe because the request contains no secret.
+pub async fn rejoin(address: &str, material: &Material) -> Option<Result<Joined, String>> {
+    let chain = material.certificates().iter();
+    let request = JoinRequest {
+        old_chain: chain.map(|der| der.to_vec()).collect(),
+        ..JoinRequest::default()
+    };
+
+    let answer = exchange(address, None, &request).await.ok()?;
+    let Some(joined) = answer.joined else {
+        let is_refusal = Code::from(answer.code) == Code::PermissionDenied;
+        return is_refusal.then_some(Err(answer.message));
+    };
+
+    let endorsements = joined.endorsements.iter().map(|der| der[..].into());
+    let endorsements: Vec<CertificateDer<'_>> = endorsements.collect();
+    let cas = joined.cluster_files.as_ref()?.ca.as_bytes();
+    let is_successor = CertificateDer::pem_slice_iter(cas)
+        .all(|ca| ca.is_ok_and(|ca| is_endorsed(&ca, material.cas(), &endorsements)));
+    is_successor.then_some(Ok(joined))
+}
+
 async fn exchange(
     address: &str,
-    ca_hash: [u8; 32],
+    ca_hash: Option<[u8; 32]>,
     request: &JoinRequest,
 ) -> io::Result<JoinAnswer> {
     let provider = Arc::new(ring::default_provider());
@@ -213,7 +245,8 @@ async fn receive<M: Message + Default>(
 /// Accepts a store node whose chain leads to the CA with this key. The server includes the CA in its chain.
 #[derive(Debug)]
 struct PinnedStore {
-    ca_hash: [u8; 32],
+    /// `None` accepts any server.
+    ca_hash: Option<[u8; 32]>,
     algorithms: WebPkiSupportedAlgorithms,
 }
 
@@ -226,9 +259,11 @@ impl ServerCertVerifier for PinnedStore {
         _ocsp_response: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        let ca = intermediates
-            .iter()
-            .find(|ca| key_hash(ca) == Some(self.ca_hash));
+        if self.ca_hash.is_none() {
+            return Ok(ServerCertVerified::assertion());
+        }
+
+        let ca = intermediates.iter().find(|ca| key_hash(ca) == self.ca_hash);
         let mut roots = RootCertStore::empty();
         roots.add(ca.ok_or(CertificateError::UnknownIssuer)?.clone())?;
 
@@ -305,7 +340,7 @@ mod tests {
 
             tokio::select! {
                 _ = calls.recv() => assert!(is_delivered),
-                result = exchange(&address, ca_hash, &request) => assert!(!is_delivered && result.is_err(), "{result:?}"),
+                result = exchange(&address, Some(ca_hash), &request) => assert!(!is_delivered && result.is_err(), "{result:?}"),
             }
             assert_eq!(
                 incoming.stats().accepted(),

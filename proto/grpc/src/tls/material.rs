@@ -179,6 +179,12 @@ impl Material {
         self.facts.renews.then(|| self.facts.halfway_unix_secs())
     }
 
+    /// The contents of this node's certificate.
+    #[must_use]
+    pub const fn facts(&self) -> &CertificateInfo {
+        &self.facts
+    }
+
     /// The identity in this node's certificate.
     #[must_use]
     pub const fn identity(&self) -> &Identity {

@@ -21,6 +21,22 @@ const URI_PREFIX: &str = "urn:leasehold:origin:";
 /// The store's revocations: a certificate is refused if its origin is older than the Unix time for its identity.
 pub type RevokedBefore = BTreeMap<Identity, i64>;
 
+/// Whether the store has revoked a certificate's identity, or the machine to which it belongs.
+#[must_use]
+pub fn is_revoked(
+    revoked: &RevokedBefore,
+    identity: &Identity,
+    renews: bool,
+    origin_unix_secs: i64,
+) -> bool {
+    let machine = identity.machine(renews);
+    machine
+        .iter()
+        .chain([identity])
+        .filter_map(|owner| revoked.get(owner))
+        .any(|before| origin_unix_secs < *before)
+}
+
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Origin {
     /// The number that stands for all these certificates in a revocation list.

@@ -5,6 +5,7 @@
 use std::io;
 use std::path::Path;
 
+use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::{Error, PemObject};
 
 use super::error::{FileKind, TlsError};
@@ -29,6 +30,23 @@ pub fn with_keys_of(path: &Path, certificates: &str) -> io::Result<String> {
         }
     }
     Ok(new)
+}
+
+/// The certificates in a PEM text, up to the first damaged item.
+#[must_use]
+pub fn certificates_in(pem: &str) -> Vec<CertificateDer<'static>> {
+    let items = CertificateDer::pem_slice_iter(pem.as_bytes());
+    items.map_while(Result::ok).collect()
+}
+
+/// Reads a PEM file without any key that an operator has bundled with it.
+pub fn read_public(path: &Path) -> io::Result<String> {
+    let text = text::read_lossy(path)?;
+    let items = text
+        .split("-----BEGIN ")
+        .skip(1)
+        .filter(|item| !item.contains("PRIVATE KEY"));
+    Ok(items.map(|item| format!("-----BEGIN {item}")).collect())
 }
 
 /// Explains why a PEM file lacks the expected item, and how to fix it.

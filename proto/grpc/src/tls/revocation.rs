@@ -15,6 +15,7 @@ use std::sync::Arc;
 
 use parking_lot::RwLock;
 use rustls::crypto::CryptoProvider;
+use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, CertificateRevocationListDer, UnixTime};
 use rustls::server::WebPkiClientVerifier;
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
@@ -23,9 +24,9 @@ use rustls::{CertificateError, DistinguishedName, Error, RootCertStore};
 use x509_parser::prelude::{CertificateRevocationList, FromDer, X509Certificate};
 
 use super::error::{FileKind, TlsError, content_error};
-use super::origin::RevokedBefore;
+use super::origin::{RevokedBefore, is_revoked};
 use super::pem::read_pem_items;
-use super::verify::{CertificateInfo, certificate_info, refused, signatures_by};
+use super::verify::{certificate_info, refused, signatures_by};
 
 /// A verifier and the CAs that it covers.
 type VerifierAndCas<'k> = (Arc<dyn ClientCertVerifier>, Vec<&'k CertificateDer<'k>>);
@@ -75,13 +76,7 @@ pub(super) fn verifier<'k>(
     }
 
     for list in lists {
-        if let Ok((_, parsed)) = CertificateRevocationList::from_der(&list) {
-            verifier.serials.extend(
-                parsed
-                    .iter_revoked_certificates()
-                    .map(|entry| entry.raw_serial().to_vec()),
-            );
-        }
+        verifier.serials.extend(serials_of(&list));
         let built = builder()
             .with_crls([list])
             .only_check_end_entity_revocation()
@@ -92,6 +87,24 @@ pub(super) fn verifier<'k>(
     }
 
     Ok((Arc::new(verifier), covered))
+}
+
+/// The serial numbers in the revocation lists of a PEM file, whose signatures are not checked.
+#[must_use]
+pub fn revoked_serials(pem: &str) -> BTreeSet<Vec<u8>> {
+    CertificateRevocationListDer::pem_slice_iter(pem.as_bytes())
+        .map_while(Result::ok)
+        .flat_map(|list| serials_of(&list))
+        .collect()
+}
+
+fn serials_of(list: &[u8]) -> Vec<Vec<u8>> {
+    let Ok((_, list)) = CertificateRevocationList::from_der(list) else {
+        return Vec::new();
+    };
+    list.iter_revoked_certificates()
+        .map(|entry| entry.raw_serial().to_vec())
+        .collect()
 }
 
 /// Whether `ca` signed the list. Matching names are not enough, because CAs can share a name.
@@ -124,18 +137,6 @@ struct RevocationVerifier {
     revoked: Arc<RwLock<RevokedBefore>>,
 }
 
-impl RevocationVerifier {
-    /// Whether the store has revoked the certificate's identity, or the node to which that belongs.
-    fn is_revoked_in_store(&self, facts: &CertificateInfo) -> bool {
-        let revoked = self.revoked.read();
-        let node = facts.identity.node();
-        node.iter()
-            .chain([&facts.identity])
-            .filter_map(|identity| revoked.get(identity))
-            .any(|before| facts.origin.unix_secs < *before)
-    }
-}
-
 /// Whether the error only means that the list is from a different CA, possibly with the same name.
 fn is_unrelated_crl(error: &Error) -> bool {
     matches!(
@@ -158,7 +159,13 @@ impl ClientCertVerifier for RevocationVerifier {
     ) -> Result<ClientCertVerified, Error> {
         let facts = certificate_info(end_entity).map_err(refused)?;
         let is_origin_listed = facts.renews && self.serials.contains(&facts.origin.serial);
-        if self.is_revoked_in_store(&facts) || is_origin_listed {
+        let is_revoked_in_store = is_revoked(
+            &self.revoked.read(),
+            &facts.identity,
+            facts.renews,
+            facts.origin.unix_secs,
+        );
+        if is_revoked_in_store || is_origin_listed {
             return Err(CertificateError::Revoked.into());
         }
 

@@ -150,6 +150,8 @@ rules_since! { 7:
     records_previous_hosts,
     /// No PTR record is removed for a lease whose DNS name belongs to someone else.
     spares_taken_names,
+    /// A revoked API token is recorded until it expires, and store nodes can add the credentials that they remember.
+    merges_credentials,
     /// A Reconfigure secret of a later generation replaces the stored one.
     replaces_secrets,
 }

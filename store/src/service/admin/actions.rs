@@ -9,9 +9,10 @@ use leasehold_proto::lease::LeaseState;
 use leasehold_proto::types::{Epoch, FrontendId, Prefix};
 use leasehold_proto::v1;
 use leasehold_store_core::machine::{Command, ConflictKind, Outcome};
+use tokio::sync::oneshot;
 use tonic::Status;
 
-use super::{AdminService, errors, view};
+use super::{AdminService, RemovedFrontend, errors, view};
 use crate::replica::Replica;
 
 /// Returns the newest epoch of any frontend. Fails if `frontend` is still sending heartbeats.
@@ -117,9 +118,11 @@ impl AdminService {
         };
         match self.propose(command).await? {
             Outcome::Declared(epochs) => {
-                let mut replica = self.replica.lock();
-                replica.record_event(frontend.as_str(), "removed", by, true);
-                replica.refresh_states();
+                self.replica
+                    .lock()
+                    .record_event(frontend.as_str(), "removed", by, true);
+                self.replica.lock().refresh_states();
+                self.revoke_frontend(&frontend).await?;
                 Ok(v1::RemoveFrontendAnswer {
                     epochs: epochs.iter().map(|e| e.0).collect(),
                 })
@@ -129,6 +132,20 @@ impl AdminService {
             }
             other => Err(errors::unexpected(&other)),
         }
+    }
+
+    async fn revoke_frontend(&self, frontend: &FrontendId) -> Result<(), Status> {
+        let (reply, result) = oneshot::channel();
+        let name = frontend.to_string();
+        // A failure drops `reply`.
+        drop(
+            self.removed_frontends
+                .send(RemovedFrontend { name, reply })
+                .await,
+        );
+        result
+            .await
+            .map_err(|_| errors::stopped("shutdown requested"))?
     }
 
     pub(super) async fn free(

@@ -124,7 +124,8 @@ impl Admin for AdminService {
     }
 
     async fn show_network(&self, request: Request<ShowNetworkRequest>) -> RpcResult<Network> {
-        self.prepare_read(&request, request.get_ref().stale).await?;
+        require_role(&request, &Role::USERS)?;
+        self.ensure_current(request.get_ref().stale).await?;
         self.network_of(request.get_ref().version)
             .map(Response::new)
     }
@@ -150,7 +151,7 @@ impl Admin for AdminService {
         request: Request<ApplyNetworkRequest>,
     ) -> RpcResult<ApplyNetworkAnswer> {
         if request.get_ref().dry_run {
-            let caller = authorize(&self.replica, &request, &[Role::Admin], "dry run")?;
+            let caller = authorize(&self.replica, &request, &Role::READERS, "dry run")?;
             return self
                 .apply(request.into_inner(), &caller)
                 .await
@@ -284,6 +285,14 @@ impl Admin for AdminService {
             &reconfigure_subject(request.get_ref()),
         )?;
         call.end(self.handle_reconfigure(request.get_ref(), &call.by).await)
+    }
+
+    async fn replace_reconfigure_secret(
+        &self,
+        request: Request<ReplaceReconfigureSecretRequest>,
+    ) -> RpcResult<ReplaceReconfigureSecretAnswer> {
+        let call = self.audited(&request, &[Role::Admin], "")?;
+        call.end(self.replace_secret().await)
     }
 
     async fn trace(&self, request: Request<TraceRequest>) -> RpcResult<TraceResponses> {

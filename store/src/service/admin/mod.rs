@@ -85,6 +85,13 @@ pub(crate) struct AdminService {
     /// Concurrency limit for event and pool watches.
     pub(crate) watches: Arc<Semaphore>,
     pub(crate) lists: Arc<listing::Lists>,
+    pub(crate) removed_frontends: mpsc::Sender<RemovedFrontend>,
+}
+
+/// Asks the credentials service to revoke a frontend.
+pub(crate) struct RemovedFrontend {
+    pub(crate) name: String,
+    pub(crate) reply: oneshot::Sender<Result<(), Status>>,
 }
 
 fn require_reader<T>(request: &Request<T>) -> Result<(), Status> {
@@ -181,6 +188,21 @@ impl AdminService {
                 )))
             }
         }
+    }
+
+    /// Whether this node is an established leader that a quorum has answered recently.
+    pub(crate) fn is_leading(&self) -> bool {
+        let has_clock = self.replica.lock().clock.is_some();
+        has_clock && self.node.metrics_now().has_quorum()
+    }
+
+    /// Leader only: refuses a change that a node of the previous release would not understand.
+    pub(crate) fn require_upgraded(&self) -> Result<(), Status> {
+        if self.replica.lock().machine.format() == FORMAT_VERSION {
+            return Ok(());
+        }
+        let older = self.node.older_members();
+        Err(Status::failed_precondition(errors::older_members(&older)))
     }
 
     /// Leader only: the store nodes that keep the log from switching to the current format.

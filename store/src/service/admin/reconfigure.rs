@@ -1,6 +1,6 @@
 //! Handles operators' requests to send Reconfigure to clients.
 //!
-//! Also generates the cluster's secret when a configuration first needs one. The secret goes into a command and
+//! Also generates the cluster's secret when a configuration first needs one, and replaces it on request. The secret goes into a command and
 //! nowhere else (SEC-07).
 
 use leasehold_proto::reconfigure::{ReconfigureMessage, ReconfigureScope, ReconfigureSecret};
@@ -13,6 +13,16 @@ use tonic::Status;
 use super::scan::Filter;
 use super::{AdminService, errors, leases};
 
+fn random_bytes() -> Result<[u8; ReconfigureSecret::LEN], Status> {
+    let mut bytes = [0; ReconfigureSecret::LEN];
+    getrandom::fill(&mut bytes).map_err(|error| {
+        Status::unavailable(format!(
+            "cannot get random numbers for Reconfigure keys: {error}"
+        ))
+    })?;
+    Ok(bytes)
+}
+
 impl AdminService {
     /// Generates and stores the cluster's secret if a link needs it and there is none.
     pub(super) async fn ensure_secret(&self, network: &v1::Network) -> Result<(), Status> {
@@ -21,17 +31,28 @@ impl AdminService {
             return Ok(());
         }
 
-        let mut bytes = [0; ReconfigureSecret::LEN];
-        getrandom::fill(&mut bytes).map_err(|error| {
-            Status::unavailable(format!(
-                "cannot get random numbers for Reconfigure keys: {error}"
-            ))
-        })?;
+        self.store_secret(ReconfigureSecret::new(random_bytes()?))
+            .await
+    }
 
-        match self
-            .propose(Command::InitSecret(ReconfigureSecret::new(bytes)))
-            .await?
-        {
+    pub(super) async fn replace_secret(
+        &self,
+    ) -> Result<v1::ReplaceReconfigureSecretAnswer, Status> {
+        self.prepare_write().await?;
+        self.require_upgraded()?;
+
+        let old = self.replica.lock().machine.reconfigure_secret().cloned();
+        if let Some(old) = &old {
+            self.store_secret(old.successor(random_bytes()?)).await?;
+        }
+        Ok(v1::ReplaceReconfigureSecretAnswer {
+            changed: old.is_some(),
+        })
+    }
+
+    /// Also succeeds if a concurrent request has stored another.
+    async fn store_secret(&self, secret: ReconfigureSecret) -> Result<(), Status> {
+        match self.propose(Command::InitSecret(secret)).await? {
             Outcome::SecretKept { .. } => Ok(()),
             other => Err(errors::unexpected(&other)),
         }

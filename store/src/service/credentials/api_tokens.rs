@@ -2,6 +2,7 @@
 
 use leasehold_proto::v1::{self, change_credentials::Change};
 use leasehold_proto_grpc::forward::Principal;
+use leasehold_proto_grpc::identity::Role;
 use leasehold_proto_grpc::token::{api_token, id_of, sha256};
 use tonic::Status;
 
@@ -14,9 +15,9 @@ impl CredentialsService {
     pub(super) async fn create_api_token(
         &self,
         args: &v1::CreateTokenRequest,
-        by: &str,
+        info: v1::TokenInfo,
     ) -> Result<v1::CreateTokenAnswer, Status> {
-        if self.identity(&args.role, &args.name)?.role().is_node() {
+        if !Role::READERS.contains(&self.identity(&args.role, &args.name)?.role()) {
             return Err(invalid(
                 "an API token must have the role admin, operator or viewer",
             ));
@@ -32,13 +33,6 @@ impl CredentialsService {
             ));
         }
 
-        let info = v1::TokenInfo {
-            role: args.role.clone(),
-            name: args.name.clone(),
-            expires_unix_secs: unix_secs() + i64::from(args.ttl_secs),
-            created_by: by.to_owned(),
-            ..Default::default()
-        };
         self.issue(info, "").await
     }
 
@@ -77,6 +71,22 @@ impl CredentialsService {
         // Not in the audit log, where a viewer's logins could displace every other record.
         tracing::info!(event = "console_login", %identity, token = parent, "console session opened");
         Ok(session)
+    }
+
+    pub(super) async fn log_out(&self, caller: &Principal) -> Result<(), Status> {
+        let Some(id) = &caller.session else {
+            return Ok(());
+        };
+        if caller.is_confirmed {
+            return self.delete(id).await.map(drop);
+        }
+
+        self.memory.end_session(id, caller.expires_unix_secs);
+        self.memory.save().await.map_err(|error| {
+            Status::failed_precondition(format!(
+                "the store has no leader, and this node cannot record the end of the session in {error}"
+            ))
+        })
     }
 
     async fn issue(

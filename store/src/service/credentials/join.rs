@@ -44,6 +44,10 @@ impl CredentialsService {
         request: &v1::JoinRequest,
         peer: SocketAddr,
     ) -> Result<v1::Joined, Status> {
+        if !request.old_chain.is_empty() {
+            return self.rejoin(&request.old_chain);
+        }
+
         self.admin.prepare_write().await?;
         let hash = sha256(&request.secret);
         let token = self
@@ -131,6 +135,7 @@ impl CredentialsService {
         let sign = |identity: &Identity, key: &[u8], lifetime_secs| {
             signer
                 .sign(identity, &hosts, key, &origin, unix_secs(), lifetime_secs)
+                .inspect(|chain| self.memory.add_signed(chain, true))
                 .map_err(|error| Status::failed_precondition(error.to_string()))
         };
 
@@ -171,7 +176,7 @@ impl CredentialsService {
                     .flat_map(|(_, process)| &process.settings);
                 shared_settings::for_new_node(reports)
             }
-            Role::Admin | Role::Operator | Role::Viewer => None,
+            Role::Admin | Role::Operator | Role::Viewer | Role::Routes => None,
         }
     }
 

@@ -4,7 +4,11 @@
 
 mod api_tokens;
 mod join;
+mod listing;
+mod memory;
+mod owners;
 mod renewal;
+mod rotation;
 mod tokens;
 
 use std::collections::BTreeSet;
@@ -12,19 +16,25 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use leasehold_proto::v1::{self, change_credentials::Change};
+use leasehold_proto_grpc::connections::Connections;
 use leasehold_proto_grpc::files;
 use leasehold_proto_grpc::forward::Principal;
 use leasehold_proto_grpc::identity::{Identity, PeerInfo, Role, require_role};
+use leasehold_proto_grpc::services::credentials_client::CredentialsClient;
 use leasehold_proto_grpc::services::credentials_server::Credentials;
 use leasehold_proto_grpc::signer::{SIGNER_FILE, Signer};
-use leasehold_proto_grpc::text;
-use leasehold_proto_grpc::tls::{MutualTls, Security};
+use leasehold_proto_grpc::tls::{self, MutualTls, Security};
+use leasehold_store_core::credentials::merge;
 use leasehold_store_core::machine::{Command, CredentialRefusal, Outcome};
+use prost::Message;
+use tonic::transport::Channel;
 use tonic::{Request, Response, Status};
 
 use super::admin::AdminService;
 use super::audit::{AuditedCall, authorize};
-use super::authenticate::{find_token, unix_secs};
+use crate::clock::unix_secs;
+pub(crate) use memory::Memory;
+pub(crate) use owners::Owner;
 
 type RpcResult<T> = Result<Response<T>, Status>;
 
@@ -34,6 +44,8 @@ const ADMIN: &[Role] = &[Role::Admin];
 pub(crate) struct CredentialsService {
     pub(crate) admin: Arc<AdminService>,
     pub(crate) security: Security,
+    pub(crate) memory: Arc<Memory>,
+    pub(crate) connections: Connections,
 }
 
 #[tonic::async_trait]
@@ -52,9 +64,10 @@ impl Credentials for CredentialsService {
                 "a console session cannot create tokens: use an API token or a certificate",
             ))
         } else if args.api {
-            self.create_api_token(args, &call.record.name).await
+            self.create_api_token(args, self.new_token(&request, &call))
+                .await
         } else {
-            self.create(args, &call.record.name).await
+            self.create(&request, self.new_token(&request, &call)).await
         };
 
         if let Ok(v1::CreateTokenAnswer {
@@ -118,8 +131,8 @@ impl Credentials for CredentialsService {
         request: Request<v1::DeleteSessionRequest>,
     ) -> RpcResult<v1::RevokeTokenAnswer> {
         require_role(&request, &Role::READERS)?;
-        if let Some(id) = principal(&request).and_then(|caller| caller.session.as_ref()) {
-            self.delete(id).await?;
+        if let Some(caller) = principal(&request) {
+            self.log_out(caller).await?;
         }
         Ok(Response::new(v1::RevokeTokenAnswer {}))
     }
@@ -130,12 +143,31 @@ impl Credentials for CredentialsService {
     ) -> RpcResult<v1::CheckTokenAnswer> {
         require_role(&request, &[Role::Store])?;
         // Anyone can cause this call, so an established leader answers without a round of heartbeats.
-        let is_leading = self.admin.replica.lock().clock.is_some();
-        self.admin.ensure_current(is_leading).await?;
-        let found = find_token(&self.admin.replica.lock(), &request.get_ref().hash);
-        found
+        self.admin.ensure_current(self.admin.is_leading()).await?;
+        self.find_token(&request.get_ref().hash)
             .map(Response::new)
             .map_err(|status| Status::not_found(status.message()))
+    }
+
+    async fn list_access(
+        &self,
+        request: Request<v1::ListAccessRequest>,
+    ) -> RpcResult<v1::ListAccessAnswer> {
+        authorize(&self.admin.replica, &request, ADMIN, "")?;
+        self.admin.ensure_current(request.get_ref().stale).await?;
+        let credentials = self.list_credentials()?;
+        Ok(Response::new(v1::ListAccessAnswer { credentials }))
+    }
+
+    async fn merge_credentials(
+        &self,
+        request: Request<v1::MergeCredentialsRequest>,
+    ) -> RpcResult<v1::MergeCredentialsAnswer> {
+        require_role(&request, &[Role::Store])?;
+        let row =
+            v1::CredentialsRow::decode(&request.get_ref().credentials[..]).map_err(invalid)?;
+        self.merge(row).await?;
+        Ok(Response::new(v1::MergeCredentialsAnswer {}))
     }
 
     async fn revoke_certificates(
@@ -143,13 +175,11 @@ impl Credentials for CredentialsService {
         request: Request<v1::RevokeCertificatesRequest>,
     ) -> RpcResult<v1::RevokeCertificatesAnswer> {
         let args = request.get_ref();
-        let call = self.audited(&request, &format!("{} {}", args.role, args.name))?;
-        let caller = if call.record.token.is_empty() {
-            call.caller.identity()
-        } else {
-            None
-        };
-        call.end(self.revoke(args, caller).await)
+        let call = self.audited(
+            &request,
+            format!("{} {}", args.role, args.name).trim_start(),
+        )?;
+        call.end(self.revoke(&request).await)
     }
 
     async fn renew(&self, request: Request<v1::RenewRequest>) -> RpcResult<v1::RenewAnswer> {
@@ -172,7 +202,7 @@ impl Credentials for CredentialsService {
         request: Request<v1::InstallSignerRequest>,
     ) -> RpcResult<v1::InstallSignerAnswer> {
         let call = self.audited(&request, &self.admin.name)?;
-        call.end(self.install(request.into_inner().signer).await)
+        call.end(self.install(request.into_inner()).await)
     }
 }
 
@@ -181,54 +211,83 @@ impl CredentialsService {
         AuditedCall::start(&self.admin.replica, request, ADMIN, subject)
     }
 
-    async fn install(&self, text: String) -> Result<v1::InstallSignerAnswer, Status> {
-        Signer::parse(&text, self.tls()?.current().cas())
-            .map_err(|why| Status::invalid_argument(format!("invalid signer: {why}")))?;
-        save(self.signer_file()?, text).await?;
-        Ok(v1::InstallSignerAnswer {})
+    /// The properties that a token gets from the request that creates it.
+    fn new_token(
+        &self,
+        request: &Request<v1::CreateTokenRequest>,
+        call: &AuditedCall,
+    ) -> v1::TokenInfo {
+        let args = request.get_ref();
+        let mut info = v1::TokenInfo {
+            role: args.role.clone(),
+            name: args.name.clone(),
+            expires_unix_secs: unix_secs() + i64::from(args.ttl_secs),
+            created_by: call.record.name.clone(),
+            ..Default::default()
+        };
+
+        if self.admin.replica.lock().machine.merges_credentials() {
+            info.created_unix_secs = unix_secs();
+            info.delegated_by =
+                principal(request).map_or_else(String::new, |caller| caller.delegated_by.clone());
+        }
+        info
     }
 
     async fn revoke(
         &self,
-        args: &v1::RevokeCertificatesRequest,
-        caller: Option<&Identity>,
+        request: &Request<v1::RevokeCertificatesRequest>,
     ) -> Result<v1::RevokeCertificatesAnswer, Status> {
-        self.tls()?;
-        let identity = self.identity(&args.role, &args.name)?;
-        let name = &args.name;
-        if caller == Some(&identity) {
-            return Err(Status::failed_precondition(
-                "you cannot revoke your own certificate: use another administrator's profile",
-            ));
-        }
-
+        let args = request.get_ref();
         self.admin.prepare_write().await?;
-        if identity.role() == Role::Store
-            && self.members().iter().any(|member| member.name == *name)
-        {
-            return Err(Status::failed_precondition(format!(
-                "{name} is a member of the store: run `leasehold nodes remove {name}` first"
-            )));
-        }
+        let (owner, known) = self.find_owner(&args.role, &args.name)?;
+        owner.forbid_own(request)?;
 
-        let known = self.names_in_use(identity.role()).contains(name);
-        if !known
-            && let Some(role) = Role::ALL
-                .into_iter()
-                .find(|role| self.names_in_use(*role).contains(name))
-        {
-            return Err(Status::not_found(format!(
-                "{name} has the role {role}: use `--role {role}`"
-            )));
-        }
+        Ok(v1::RevokeCertificatesAnswer {
+            known,
+            kind: owner.kind().to_owned(),
+            tokens: self.end_access(owner).await?,
+        })
+    }
 
-        let holder = v1::HolderRow {
-            role: args.role.clone(),
-            name: name.clone(),
-            ..Default::default()
+    /// Leader only: commits what a node remembers, if any of it is new.
+    async fn merge(&self, remembered: v1::CredentialsRow) -> Result<(), Status> {
+        self.admin.prepare_write().await?;
+        let own = {
+            let machine = &self.admin.replica.lock().machine;
+            machine
+                .merges_credentials()
+                .then(|| machine.credentials().clone())
         };
-        self.commit(Change::Revoke(holder)).await?;
-        Ok(v1::RevokeCertificatesAnswer { known })
+        let Some(own) = own else { return Ok(()) };
+
+        let mut merged = own.clone();
+        merge(&mut merged, &remembered, unix_secs());
+        if merged == own {
+            return Ok(());
+        }
+        self.commit(Change::Merge(remembered)).await
+    }
+
+    /// Looks up an API token or a session in this node's state.
+    pub(super) fn find_token(&self, hash: &[u8]) -> Result<v1::CheckTokenAnswer, Status> {
+        let row = {
+            let machine = &self.admin.replica.lock().machine;
+            if machine.cluster().is_none() {
+                return Err(Status::unavailable(
+                    "this node has not joined a cluster yet",
+                ));
+            }
+            machine.api_token(hash, unix_secs()).cloned()
+        };
+
+        let row = row.ok_or_else(unknown_token)?;
+        let name = row.info.as_ref().map(|info| &info.name);
+        Ok(v1::CheckTokenAnswer {
+            is_proxy: name.is_some_and(|name| self.memory.row().proxies.contains(name)),
+            info: row.info,
+            parent: row.parent,
+        })
     }
 
     async fn commit(&self, change: Change) -> Result<(), Status> {
@@ -241,13 +300,23 @@ impl CredentialsService {
             .propose(Command::Credentials(Box::new(command)))
             .await?;
 
-        self.enforce_revocations();
+        self.memory.update();
+        // `maintain` retries, and logs the error.
+        self.memory.save().await.ok();
         match outcome {
             Outcome::Credentials(result) => result.map_err(refused),
             _ => Err(Status::unavailable(
                 "the cluster is still being bootstrapped: try again",
             )),
         }
+    }
+
+    pub(super) fn leader(&self) -> Option<CredentialsClient<Channel>> {
+        let address = self.admin.node.metrics_now().leader?.address;
+        self.connections
+            .get(&address)
+            .ok()
+            .map(CredentialsClient::new)
     }
 
     fn tls(&self) -> Result<&MutualTls, Status> {
@@ -279,7 +348,7 @@ impl CredentialsService {
             })
     }
 
-    fn identity(&self, role: &str, name: &str) -> Result<Identity, Status> {
+    pub(crate) fn identity(&self, role: &str, name: &str) -> Result<Identity, Status> {
         role.parse::<Role>()
             .and_then(|role| Identity::new(self.admin.cluster.as_str(), role, name))
             .map_err(invalid)
@@ -318,12 +387,15 @@ impl CredentialsService {
     /// Includes the names that the store has only seen, since their certificates may have been issued offline.
     fn names_in_use(&self, role: Role) -> BTreeSet<String> {
         let members = self.members();
+        let seen = self.memory.row().certificates.clone();
         let machine = &self.admin.replica.lock().machine;
         let holders = machine
             .holders()
             .iter()
             .filter(|holder| holder.role == role.as_str());
         let mut names: BTreeSet<String> = holders.map(|holder| holder.name.clone()).collect();
+        let seen = seen.into_iter().filter(|row| row.role == role.as_str());
+        names.extend(seen.map(|row| row.name));
 
         match role {
             Role::Store => names.extend(members.into_iter().map(|member| member.name)),
@@ -335,7 +407,7 @@ impl CredentialsService {
                 );
                 names.extend(machine.configured_frontends());
             }
-            Role::Admin | Role::Operator | Role::Viewer => {
+            Role::Admin | Role::Operator | Role::Viewer | Role::Routes => {
                 let calls = machine
                     .audit_after(0)
                     .filter(|(_, call)| call.role == role.as_str() && call.token.is_empty());
@@ -351,15 +423,9 @@ fn principal<T>(request: &Request<T>) -> Option<&Principal> {
     request.extensions().get()
 }
 
-/// Reads a PEM file without any key that an operator has bundled with it.
 fn read_public(path: &Path) -> Result<String, Status> {
-    let text = text::read_lossy(path)
-        .map_err(|error| Status::unavailable(format!("cannot read {}: {error}", path.display())))?;
-    let items = text
-        .split("-----BEGIN ")
-        .skip(1)
-        .filter(|item| !item.contains("PRIVATE KEY"));
-    Ok(items.map(|item| format!("-----BEGIN {item}")).collect())
+    tls::read_public(path)
+        .map_err(|error| Status::unavailable(format!("cannot read {}: {error}", path.display())))
 }
 
 async fn save(path: PathBuf, text: String) -> Result<(), Status> {
@@ -374,6 +440,13 @@ async fn save(path: PathBuf, text: String) -> Result<(), Status> {
     tokio::task::spawn_blocking(write)
         .await
         .map_err(|error| Status::internal(error.to_string()))?
+}
+
+pub(super) fn unknown_token() -> Status {
+    Status::unauthenticated(
+        "the token or session is unknown, revoked or expired: log in again, or create a token with \
+         `leasehold token create --api`",
+    )
 }
 
 fn invalid(why: impl ToString) -> Status {

@@ -1,4 +1,4 @@
-//! Renews certificates, including this node's own, and enforces the replicated revocations.
+//! Renews certificates, including this node's own, and keeps the files beside it up to date.
 //!
 //! Renewal uses local state, so that nodes whose certificates have all expired can regain quorum. A node that has
 //! missed a revocation does no harm, because the renewed certificate keeps its revoked origin.
@@ -6,16 +6,20 @@
 use std::time::{Duration, Instant};
 
 use leasehold_proto::types::FrontendId;
+use leasehold_proto::v1;
 use leasehold_proto_grpc::identity::{Identity, Role};
 use leasehold_proto_grpc::members;
 use leasehold_proto_grpc::tls::{
-    CertificateDer, Material, RevokedBefore, certificate_info, root_subject, with_keys_of,
+    CertificateDer, CertificateInfo, Material, certificate_info, root_subject, with_keys_of,
 };
+use prost::Message;
+use tokio::time::{sleep, timeout};
 use tonic::Status;
 
 use super::{CredentialsService, invalid, save, unix_secs};
 
 const INTERVAL: Duration = Duration::from_millis(500);
+const MERGE_TIMEOUT: Duration = Duration::from_secs(2);
 /// How often an unchanged member list is compared with its file, in case a write failed.
 const SAVE_INTERVAL: Duration = Duration::from_secs(10);
 
@@ -25,8 +29,6 @@ impl CredentialsService {
         let mut saved = Vec::new();
         let mut saved_at = Instant::now();
         while let Ok(tls) = self.tls() {
-            self.enforce_revocations();
-
             let cert = tls.files().cert.clone();
             let current = self.members();
             if current != saved || saved_at.elapsed() > SAVE_INTERVAL {
@@ -54,22 +56,47 @@ impl CredentialsService {
                 );
             }
             last_error = error;
-            tokio::time::sleep(INTERVAL).await;
+            sleep(INTERVAL).await;
         }
     }
 
-    pub(crate) fn enforce_revocations(&self) {
-        let Ok(tls) = self.tls() else { return };
-        let revoked: RevokedBefore = (self.admin.replica.lock().machine.holders().iter())
-            .filter(|holder| holder.revoked_before_unix_secs > 0)
-            .filter_map(|holder| {
-                Some((
-                    self.identity(&holder.role, &holder.name).ok()?,
-                    holder.revoked_before_unix_secs,
-                ))
-            })
-            .collect();
-        tls.set_revoked(revoked);
+    /// Keeps this node's copy of the credentials and the cluster's equal.
+    pub(crate) async fn remember(self) {
+        let mut has_warned = false;
+        loop {
+            if let Some(own) = self.security.material() {
+                self.memory
+                    .add_caller(&own.facts().serial, own.certificates());
+            }
+            let has_news = self.memory.update();
+
+            let saved = self.memory.save().await;
+            if !has_warned && let Err(error) = &saved {
+                // Log reference: The node cannot keep its copy of the revocations and tokens, so a restore would undo
+                // revocations. Let the node write to the directory of its certificate.
+                tracing::warn!(event = "credentials_not_saved", %error, "cannot save the credentials");
+            }
+            has_warned = saved.is_err();
+
+            if has_news {
+                // The next round tries again.
+                timeout(MERGE_TIMEOUT, self.tell_leader()).await.ok();
+            }
+            sleep(INTERVAL).await;
+        }
+    }
+
+    async fn tell_leader(&self) -> Option<()> {
+        let row = self.memory.row().clone();
+        if self.admin.is_leading() {
+            return self.merge(row).await.ok();
+        }
+
+        let request = v1::MergeCredentialsRequest {
+            credentials: row.encode_to_vec(),
+        };
+        self.leader()?.merge_credentials(request).await.ok()?;
+        Some(())
     }
 
     async fn renew_own(&self) -> Result<(), Status> {
@@ -110,20 +137,29 @@ impl CredentialsService {
                 .iter()
                 .position(|trusted| Some(trusted) == ca.as_ref())
         };
-        let has_newer_ca = || {
-            own.trusted().len() > 1
-                && age(self.signer().ok().map(|signer| signer.ca)) > age(root_subject(chain))
-        };
+        let has_newer_ca = own.trusted().len() > 1
+            && age(self.signer().ok().map(|signer| signer.ca)) > age(root_subject(chain));
         // If the start is in the future, it may be this clock that is wrong, and the new certificate already expired.
         // Only this node can repair that. It takes the risk because HTTPS clients do not accept a certificate early.
         let is_own_and_early = now < old.not_before_unix_secs && old.identity == *own.identity();
-        if now < old.halfway_unix_secs() && !is_own_and_early && !has_newer_ca() {
+        if now < old.halfway_unix_secs() && !is_own_and_early && !has_newer_ca {
             return Ok(None);
         }
 
         if let Some(why) = own.distrust_reason(chain) {
             return Err(Status::failed_precondition(why));
         }
+        let is_own = old.public_key == own.facts().public_key;
+        if has_newer_ca && !is_own && !self.is_authentic(&old.identity, &old.public_key) {
+            return Err(Status::failed_precondition(
+                "the CA is being replaced, and this certificate comes neither from a join nor from the CA \
+                 directory: join again with a new token",
+            ));
+        }
+        self.sign_again(&old).map(Some)
+    }
+
+    pub(super) fn sign_again(&self, old: &CertificateInfo) -> Result<String, Status> {
         self.require_member(&old.identity.node().unwrap_or_else(|| old.identity.clone()))?;
 
         let signed = self.signer()?.sign(
@@ -131,11 +167,11 @@ impl CredentialsService {
             &old.hosts,
             &old.public_key,
             &old.origin,
-            now,
+            unix_secs(),
             old.lifetime_secs(),
         );
         signed
-            .map(Some)
+            .inspect(|chain| self.memory.add_signed(chain, false))
             .map_err(|error| Status::failed_precondition(error.to_string()))
     }
 
@@ -150,7 +186,7 @@ impl CredentialsService {
             }
             Role::Frontend => FrontendId::new(name)
                 .is_ok_and(|id| self.admin.replica.lock().machine.is_configured(&id)),
-            Role::Admin | Role::Operator | Role::Viewer => true,
+            Role::Admin | Role::Operator | Role::Viewer | Role::Routes => true,
         };
         if is_member {
             return Ok(());

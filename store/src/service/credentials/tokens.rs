@@ -5,9 +5,9 @@ use std::ops::RangeInclusive;
 use leasehold_proto::v1::{self, change_credentials::Change};
 use leasehold_proto_grpc::identity::Role;
 use leasehold_proto_grpc::token::{Token, sha256};
-use tonic::Status;
+use tonic::{Request, Status};
 
-use super::{CredentialsService, invalid, unix_secs};
+use super::{CredentialsService, Owner, invalid};
 
 const TTL_SECS: RangeInclusive<u32> = 1..=365 * 86_400;
 const USES: RangeInclusive<u32> = 1..=1000;
@@ -36,9 +36,10 @@ fn check_limits(args: &v1::CreateTokenRequest) -> Result<(), Status> {
 impl CredentialsService {
     pub(super) async fn create(
         &self,
-        args: &v1::CreateTokenRequest,
-        by: &str,
+        request: &Request<v1::CreateTokenRequest>,
+        info: v1::TokenInfo,
     ) -> Result<v1::CreateTokenAnswer, Status> {
+        let args = request.get_ref();
         let role: Role = args.role.parse().map_err(invalid)?;
         let name = (!args.name.is_empty()).then(|| args.name.clone());
         if let Some(name) = &name {
@@ -49,6 +50,18 @@ impl CredentialsService {
 
         self.admin.prepare_write().await?;
         self.signer()?;
+        if role == Role::Routes {
+            self.admin.require_upgraded()?;
+        }
+        if args.replaces {
+            if !role.is_node() {
+                return Err(invalid("only a node can be replaced"));
+            }
+            let lost = Owner::Machine(self.identity(&args.role, &args.name)?);
+            lost.forbid_own(request)?;
+            self.end_access(lost).await?;
+        }
+
         let ca_hash = self
             .tls()?
             .current()
@@ -70,13 +83,9 @@ impl CredentialsService {
 
         let info = Some(v1::TokenInfo {
             id: token.id(),
-            role: args.role.clone(),
-            name: args.name.clone(),
-            expires_unix_secs: unix_secs() + i64::from(args.ttl_secs),
             uses_left: args.uses,
             certificate_secs: args.certificate_secs,
-            created_by: by.to_owned(),
-            api: false,
+            ..info
         });
         let hash = sha256(&token.secret).to_vec();
         self.commit(Change::CreateToken(v1::TokenRow {

@@ -344,7 +344,13 @@ fn changes_of(change: &HeldChange, selection: &Selection) -> impl Iterator<Item 
         .chain(new.cloned().map(Change::held))
 }
 
-const READERS: [Role; 4] = [Role::Admin, Role::Operator, Role::Viewer, Role::Frontend];
+const READERS: [Role; 5] = [
+    Role::Admin,
+    Role::Operator,
+    Role::Viewer,
+    Role::Routes,
+    Role::Frontend,
+];
 
 #[tonic::async_trait]
 impl Leases for LeasesService {

@@ -6,6 +6,7 @@ mod messages;
 
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
 use leasehold_proto::v1;
 use leasehold_proto_grpc::identity::{Role, check_name};
@@ -13,21 +14,29 @@ use leasehold_proto_grpc::services::members_server::Members;
 use leasehold_proto_grpc::tls;
 use leasehold_proto_grpc::unavailable::Unavailable;
 use leasehold_store_core::machine::Command;
-use leasehold_store_raft::{Change, ChangeError, NodeAddress, RaftNode};
+use leasehold_store_raft::{Change, ChangeError, MemberMetrics, NodeAddress, RaftNode};
+use tokio::net::TcpStream;
+use tokio::time::{sleep, timeout};
 use tonic::{Request, Response, Status};
 
 use super::admin::{AdminService, view};
 use super::audit::{AuditedCall, authorize};
+use super::credentials::{CredentialsService, Owner};
 use crate::replica::Replica;
 
 /// Maximum length of a DNS name plus port.
 const ADDRESS_LEN_MAX: usize = 260;
+
+/// How long a removed node may take to notice that, and exit.
+const EXIT_TIMEOUT: Duration = Duration::from_secs(5);
+const EXIT_POLL: Duration = Duration::from_millis(200);
 
 type ChangeResult = Result<Response<v1::MemberChange>, Status>;
 
 #[derive(Clone)]
 pub(crate) struct MembersService {
     pub(crate) admin: Arc<AdminService>,
+    pub(crate) credentials: CredentialsService,
 }
 
 const ADMIN: &[Role] = &[Role::Admin];
@@ -152,6 +161,7 @@ impl MembersService {
         }
 
         // A former leader cannot record events, so record this one and the call's result before the handover.
+        let before = node.metrics_now().members;
         let is_handover = matches!(change, Change::Lead(_));
         let (changed, mut result) = node.change_members(change, dry_run || is_handover).await;
         if changed
@@ -190,6 +200,10 @@ impl MembersService {
             }
         };
 
+        if !dry_run && waits_for.is_empty() {
+            self.end_access(change, &before).await?;
+        }
+
         let mut nodes = view::store_nodes(&node.metrics_now(), &node.processes());
         // After a handover, the new leader has just made contact, although this node's last RPCs to it were aborted.
         for node in &mut nodes {
@@ -202,6 +216,31 @@ impl MembersService {
             nodes,
             warnings,
         })
+    }
+
+    /// Revokes the credentials of a machine that has left. A replacement with the same name may use the same certificate.
+    async fn end_access(&self, change: &Change, before: &[MemberMetrics]) -> Result<(), Status> {
+        let name = match change {
+            Change::Remove(name) => name,
+            Change::Replace(name, new) if new.name != *name => name,
+            _ => return Ok(()),
+        };
+        let node = self.credentials.identity(Role::Store.as_str(), name)?;
+        let member = before.iter().find(|member| member.node.name == *name);
+        if self.credentials.security.files().is_none()
+            || member.is_none() && self.credentials.has_left(&node)
+        {
+            return Ok(());
+        }
+
+        // It needs its certificate to learn that it was removed.
+        if let Some(member) = member.filter(|member| member.is_reachable()) {
+            timeout(EXIT_TIMEOUT, wait_for_exit(&member.node.address))
+                .await
+                .ok();
+        }
+        self.credentials.end_access(Owner::Machine(node)).await?;
+        Ok(())
     }
 
     /// Keeps a node that joined by token from being admitted again after its removal.
@@ -241,6 +280,12 @@ impl MembersService {
             .propose(Command::RecordEvents(Vec::new()))
             .await?;
         Ok(())
+    }
+}
+
+async fn wait_for_exit(address: &str) {
+    while TcpStream::connect(address).await.is_ok() {
+        sleep(EXIT_POLL).await;
     }
 }
 

@@ -4,7 +4,7 @@ use serde_json::json;
 
 use super::site::{Client, Site};
 use crate::reference::http::operations;
-use crate::site::{STORES, admin_json, append_config};
+use crate::site::{STORES, admin_json, append_config, check_contains, until};
 
 const SESSION: &str = "/v1/session";
 const DRAIN: &str = "/v1/frontends/fe-b/drain";
@@ -128,4 +128,19 @@ fn groups_give_a_role_up_to_the_proxys_and_the_audit_log_names_the_user() {
     assert_eq!(record["call"], "Admin/DrainFrontend");
     assert_eq!(record["name"], USER);
     assert_ne!(record["token"], "");
+}
+
+#[test]
+fn the_proxys_token_is_no_bearer_token_on_a_node_without_the_table() {
+    let mut site = start();
+    let client = site
+        .anonymous(STORES[2])
+        .bearer(&site.token("sso", "admin"));
+    until(&mut site.cluster, "a refusal", |_| {
+        check_contains(client.get(SESSION).text(), "the proxy's token")
+    });
+
+    // It stays so without the node that has the table.
+    site.cluster.kill(STORES[0]).unwrap();
+    client.get("/v1/audit").expect(401);
 }

@@ -12,7 +12,7 @@ use super::site::{Site, free_address, until};
 use crate::site::check_contains;
 
 impl Site {
-    fn refuses(&self, line: &str, why: &str) {
+    pub(super) fn refuses(&self, line: &str, why: &str) {
         until(line, || match self.try_run(line) {
             Ok(output) => Err(output),
             Err(error) => check_contains(error, why),
@@ -20,7 +20,7 @@ impl Site {
     }
 
     /// Retries until the store has noticed the failure.
-    fn run_once_down(&self, line: &str) -> String {
+    pub(super) fn run_once_down(&self, line: &str) -> String {
         let mut output = String::new();
         until(line, || self.try_run(line).map(|text| output = text));
         output

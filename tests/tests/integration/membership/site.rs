@@ -110,7 +110,7 @@ impl Site {
         self.addresses[name].clone()
     }
 
-    fn command(&self) -> Command {
+    pub(super) fn command(&self) -> Command {
         let mut command = Command::new(binary());
         command.envs(self.environment.clone());
         command

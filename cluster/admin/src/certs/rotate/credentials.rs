@@ -18,7 +18,7 @@ use crate::certs::revocation::is_revoked;
 use crate::certs::validity::{Validity, now_unix_secs};
 
 /// The directories that `leasehold init` creates next to the CA directory and for each machine.
-const ROLE_DIRS: [&str; 4] = ["admin", "frontend", "store", "viewer"];
+pub(super) const ROLE_DIRS: [&str; 4] = ["admin", "frontend", "store", "viewer"];
 
 /// A certificate's status in a rotation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,10 +1,11 @@
 //! `leasehold certs rotate`: replaces the CA and all certificates without downtime.
 //!
 //! `ca_dir` updates the CA's files, `credentials` those of nodes and users, and `readiness` checks the running
-//! cluster. Each of the three steps is idempotent.
+//! cluster. Each of the three steps is idempotent. `online` does all three on a site with join tokens.
 
 mod ca_dir;
 mod credentials;
+mod online;
 mod readiness;
 
 #[cfg(test)]
@@ -30,8 +31,17 @@ pub(super) use credentials::site_dirs;
 use credentials::{CertStatus, Credential};
 pub(super) use readiness::Requirement;
 
+#[derive(Args, Debug)]
+#[command(args_conflicts_with_subcommands = true)]
+pub(super) struct RotateCommand {
+    #[command(subcommand)]
+    step: Option<Step>,
+    #[command(flatten)]
+    online: online::OnlineArgs,
+}
+
 #[derive(Debug, Subcommand)]
-pub(super) enum Step {
+enum Step {
     /// Step 1: create a new CA and trust it alongside the old one.
     Trust(DirArgs),
     /// Step 2: issue new keys and certificates from the new CA.
@@ -109,7 +119,14 @@ impl ReadinessArgs {
     }
 }
 
-pub(super) fn run(step: &Step) -> Result<(), Failure> {
+pub(super) fn run(command: &RotateCommand) -> Result<(), Failure> {
+    match &command.step {
+        Some(step) => run_step(step),
+        None => online::run(&command.online),
+    }
+}
+
+fn run_step(step: &Step) -> Result<(), Failure> {
     let (Step::Trust(places) | Step::Reissue { places, .. } | Step::Finish { places, .. }) = step;
     let mut rotation = Rotation::open(places)?;
 
@@ -321,13 +338,11 @@ impl Rotation {
         Ok(messages.collect())
     }
 
-    /// The signer is not replaced automatically, because it would also renew certificates made with a stolen key.
     fn check_signer(&mut self) {
         let newest = [self.ca.newest().der.clone().into()];
         if Signer::load(&self.ca.dir.join(SIGNER_FILE), &newest).is_err() {
             self.messages.push(format!(
-                "The signer still belongs to the old CA. Replace it before `finish`, or afterwards if a key was \
-                 stolen: leasehold certs signer --dir {}",
+                "The signer still belongs to the old CA. Replace it before `finish`: leasehold certs signer --dir {}",
                 self.ca.dir.display()
             ));
         }

@@ -22,7 +22,7 @@ fn step(dir: &Path, args: &str) -> Result<(), Failure> {
         .into_iter()
         .chain(args.split(' '))
         .chain(["--dir", dir.to_str().unwrap()]);
-    run(&Cli::try_parse_from(args).unwrap().step)
+    run_step(&Cli::try_parse_from(args).unwrap().step)
 }
 
 fn issue(dir: &Path, name: &str) -> TlsFiles {

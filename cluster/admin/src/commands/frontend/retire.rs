@@ -20,8 +20,8 @@ pub(super) async fn retire(
     }
 
     let plan = format!(
-        "{name} will return its ranges, hand its clients over to its partners, and be removed from the \
-         network configuration."
+        "{name} will return its ranges, hand its clients over to its partners, be removed from the \
+         network configuration, and lose its certificate."
     );
     confirm::plan(&plan, yes)?;
 

@@ -1,9 +1,10 @@
 //! Changes and queries of tokens and certificate holders.
 
 use super::Machine;
+use crate::credentials;
 use crate::machine::outcome::{CredentialRefusal, Outcome};
 use crate::machine::tables::RowKey;
-use leasehold_proto::v1::{ChangeCredentials, HolderRow, TokenInfo, TokenRow};
+use leasehold_proto::v1::{ChangeCredentials, CredentialsRow, HolderRow, TokenInfo, TokenRow};
 use std::collections::BTreeSet;
 
 impl Machine {
@@ -13,14 +14,35 @@ impl Machine {
         }
 
         self.cluster.touch(RowKey::Credentials);
-        Outcome::Credentials(self.credentials.apply(command))
+        Outcome::Credentials(self.credentials.apply(command, self.cluster.format))
     }
 
-    /// After data loss, any token may already have been used or revoked.
+    /// A store that has lost data may have lost the copy of the credentials with it, as in a reverted machine.
+    pub(super) fn revoke_tokens(&mut self) {
+        if self.merges_credentials() && !self.tokens().is_empty() {
+            credentials::revoke_tokens(&mut self.credentials.0);
+            self.cluster.touch(RowKey::Credentials);
+        }
+        self.drop_tokens();
+    }
+
+    /// A restored token may have been used or revoked since. Store nodes add the ones that they know to be valid.
     pub(super) fn drop_tokens(&mut self) {
         if !std::mem::take(&mut self.credentials.0.tokens).is_empty() {
             self.cluster.touch(RowKey::Credentials);
         }
+    }
+
+    /// Whether every store node understands `Change::Merge` and the newer fields of tokens. Until then, entries must
+    /// have neither.
+    #[must_use]
+    pub fn merges_credentials(&self) -> bool {
+        self.cluster.format.merges_credentials()
+    }
+
+    #[must_use]
+    pub fn credentials(&self) -> &CredentialsRow {
+        &self.credentials.0
     }
 
     /// All tokens and console sessions, including some that have expired.

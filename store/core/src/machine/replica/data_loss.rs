@@ -55,7 +55,7 @@ impl Machine {
             SessionOrigin::Unknown { is_rollback } => is_rollback,
         };
 
-        self.drop_tokens();
+        self.revoke_tokens();
         self.cluster.successor_since_unix_ms = Some(0);
         self.cluster.data_loss.add(DataLoss {
             frontend: frontend.clone(),

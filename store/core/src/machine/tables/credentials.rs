@@ -1,14 +1,14 @@
 //! Tokens, and the nodes and users that have joined or were revoked. They change rarely, so they share one row.
 
+use crate::credentials::{self, HOLDERS_MAX, TOKENS_MAX};
+use crate::machine::format::Format;
 use crate::machine::outcome::CredentialRefusal as Refusal;
 use leasehold_proto::v1::change_credentials::Change;
 use leasehold_proto::v1::{ChangeCredentials, CredentialsRow, HolderRow, TokenInfo, TokenRow};
 
-const TOKENS_MAX: usize = 1000;
 /// Beyond these limits, a new console session replaces the oldest.
 const SESSIONS_MAX: usize = 1000;
 const SESSIONS_PER_TOKEN: usize = 32;
-const HOLDERS_MAX: usize = 10_000;
 
 #[derive(Debug, Default)]
 pub(crate) struct Credentials(pub(crate) CredentialsRow);
@@ -25,12 +25,21 @@ impl Credentials {
             .find(|holder| holder.role == role && holder.name == name)
     }
 
-    pub(crate) fn apply(&mut self, command: &ChangeCredentials) -> Result<(), Refusal> {
+    pub(crate) fn apply(
+        &mut self,
+        command: &ChangeCredentials,
+        format: Format,
+    ) -> Result<(), Refusal> {
         let now = command.unix_secs;
         match &command.change {
             Some(Change::CreateToken(token)) => self.create_token(token, now),
             Some(Change::RevokeToken(id)) => {
-                self.0.tokens.remove(self.position(id)?);
+                let token = self.0.tokens.remove(self.position(id)?);
+                if format.merges_credentials() && credentials::is_api_token(&token) {
+                    self.0
+                        .revoked_tokens
+                        .extend(credentials::revocation_of(&token));
+                }
                 self.0.tokens.retain(|row| row.parent != *id);
                 Ok(())
             }
@@ -38,6 +47,10 @@ impl Credentials {
             Some(Change::Revoke(holder)) => self.put(holder, now, true),
             Some(Change::Leave(holder)) => {
                 self.update(holder, |old| old.key_hash.clear());
+                Ok(())
+            }
+            Some(Change::Merge(remembered)) => {
+                credentials::merge(&mut self.0, remembered, now);
                 Ok(())
             }
             None => Ok(()),
