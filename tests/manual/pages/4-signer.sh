@@ -5,5 +5,7 @@ poll 'certs signer' 'Installed the signer on store-1'
 cmp "$site/authority/signer.pem" "$WORK/dhcp3/etc/leasehold/store/signer.pem"
 run 'token create' lh1-operator-
 run 'token list' ben
-run 'revoke --role operator' Revoked
+run 'leasehold access' 'join-token'
+run 'access revoke' Revoked
+run 'replace-secret' Replaced
 wait_until is_healthy
