@@ -13,6 +13,7 @@ use super::lints::{
     check_certificates, check_duplicate_addresses, check_locations, check_node_count,
     check_reachable, check_relays, check_secrets,
 };
+use super::secrets;
 use super::store::StoreFile;
 
 /// A checked file of any kind.
@@ -54,7 +55,16 @@ impl AnyConfig {
         }
     }
 
-    /// Serializes the file with all defaults. Fails if a path is not UTF-8.
+    /// Like [`Self::to_toml`], but without a node file's secrets.
+    pub(super) fn printable(&self) -> Result<String, String> {
+        let text = self.to_toml().map_err(|error| error.to_string())?;
+        match self {
+            Self::Store(_) | Self::Frontend(_) => secrets::remove(&text),
+            Self::Admin(_) | Self::Network(_) => Ok(text),
+        }
+    }
+
+    /// Serializes the file with all defaults and secrets. Fails if a path is not UTF-8.
     pub(crate) fn to_toml(&self) -> Result<String, toml::ser::Error> {
         match self {
             Self::Store(config) => config.to_toml(),

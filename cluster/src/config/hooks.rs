@@ -14,6 +14,7 @@ use leasehold_store_hooks::{
 use serde::Serialize;
 
 use super::radius::{self, RadiusText};
+use super::secrets::check_not_removed;
 use super::target::{check_kind, non_empty, read_http, read_path, read_timeout};
 
 const HOOKS_MAX: usize = 16;
@@ -155,7 +156,7 @@ fn read_target(table: &mut Table<'_>, source: &Source) -> Option<Target> {
     let radius = radius::read(table, RADIUS_PORT, secret_file).map(Target::Radius);
 
     let path = |text: &str| non_empty(text).map(|text| source.resolve(&text));
-    let command = values(table.list("program", non_empty));
+    let command = values(table.list("program", |text| non_empty(check_not_removed(text)?)));
     let read = values(table.list("read", path));
     let write = values(table.list("write", path));
     let kea = table.bool("kea").is_some_and(|it| it.value);

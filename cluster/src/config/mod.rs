@@ -14,6 +14,7 @@ mod lints;
 mod lookups;
 mod monitoring;
 mod radius;
+pub(crate) mod secrets;
 pub(crate) mod shared;
 mod store;
 mod target;
@@ -46,8 +47,8 @@ pub(crate) struct ConfigCommand {
 enum ConfigAction {
     /// Validate a node file, admin profile or network file.
     ///
-    /// Prints the effective configuration, including defaults, or lists the errors in the file. The output
-    /// includes any passwords and URLs in the file.
+    /// Prints the effective configuration, including defaults, or lists the errors in the file. Parts of a
+    /// node file that may be secret are printed as `(removed)`.
     Check {
         /// File to validate, or `-` for standard input.
         file: PathBuf,
@@ -111,12 +112,12 @@ fn print_effective(file: &Path) -> Result<(), Failure> {
         config, warnings, ..
     } = AnyConfig::check(file).map_err(|errors| Failure::new(ExitKind::Configuration, errors))?;
 
-    // Reload by absolute path, so that the printed paths stay valid wherever the output is saved.
+    // Reload by absolute path, so that the printed paths do not depend on the current directory.
     let absolute = std::path::absolute(file)
         .ok()
         .filter(|path| path.is_file() && !matches!(config, AnyConfig::Network(_)))
         .and_then(|path| AnyConfig::load(&path).ok());
-    let effective = absolute.unwrap_or(config).to_toml().map_err(|error| {
+    let effective = absolute.unwrap_or(config).printable().map_err(|error| {
         Failure::new(
             ExitKind::Configuration,
             format!("{}: {error}", file.display()),

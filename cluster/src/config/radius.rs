@@ -5,11 +5,14 @@ use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
 
 use leasehold_config::parser::Table;
+use leasehold_model::options::parse_bytes;
 use leasehold_store_hooks::radius::{
     Attribute, AttributeType, AttributeValue, RadiusConfig, ResponseConfig, UserName,
 };
 use serde::Serialize;
 use toml::de::DeValue;
+
+use super::secrets::{check_not_removed, may_be_password};
 
 const SERVERS_MAX: usize = 8;
 
@@ -42,7 +45,7 @@ pub(super) fn read(
     let mut attributes = Vec::new();
     if let Some(mut listed) = table.table("attributes") {
         for (name, at, value) in listed.rest() {
-            match attribute_value(value).and_then(|value| Attribute::new(name, value)) {
+            match attribute_value(value).and_then(|value| attribute(name, value)) {
                 Ok(attribute) => attributes.push(attribute),
                 Err(why) => listed.problem(at, name, why),
             }
@@ -62,14 +65,31 @@ pub(super) fn read(
     })
 }
 
-/// Parses an IP address with an optional port.
+/// Replaces the errors that would quote a password: those about expressions and hex digits.
+fn attribute(name: &str, value: AttributeValue) -> Result<Attribute, String> {
+    AttributeType::parse(name)?;
+    let unquoted = match &value {
+        _ if !may_be_password(name) => None,
+        AttributeValue::Expression(_) => {
+            Some("invalid expression, which is not shown because it may contain a password")
+        }
+        AttributeValue::Text(text) if parse_bytes(text).is_err() => {
+            Some("expected pairs of hex digits after `0x`")
+        }
+        _ => None,
+    };
+    Attribute::new(name, value).map_err(|why| unquoted.map_or(why, str::to_owned))
+}
+
+/// Parses an IP address with an optional port. The error does not quote the text, because other programs take the
+/// secret after the address.
 fn parse_server(text: &str, default_port: u16) -> Result<SocketAddr, String> {
     let server = match text.parse::<IpAddr>() {
         Ok(ip) => Some(SocketAddr::new(ip, default_port)),
         Err(_) => text.parse::<SocketAddr>().ok(),
     };
     server.filter(|server| server.port() != 0).ok_or_else(|| {
-        format!("`{text}` is not an address such as \"192.0.2.1:{default_port}\" or \"[2001:db8::1]:{default_port}\"")
+        format!("an entry is not an address such as \"192.0.2.1:{default_port}\" or \"[2001:db8::1]:{default_port}\"")
     })
 }
 
@@ -105,7 +125,7 @@ fn attribute_value(value: &DeValue<'_>) -> Result<AttributeValue, String> {
 
     match (value, expression) {
         (_, Some(expression)) => Ok(AttributeValue::Expression(expression.to_owned())),
-        (DeValue::String(text), _) => Ok(AttributeValue::Text(text.to_string())),
+        (DeValue::String(text), _) => Ok(AttributeValue::Text(check_not_removed(text)?.to_owned())),
         (DeValue::Integer(number), _) => u32::from_str_radix(number.as_str(), number.radix())
             .map(AttributeValue::Integer)
             .map_err(|_| format!("must be from 0 to {}", u32::MAX)),

@@ -4,7 +4,7 @@
 //! taken from the effective configuration, so that neither spelling nor defaults make a difference.
 //!
 //! A key that is added to one of these tables is carried and compared, unless this module says that it belongs to one
-//! machine, names a file or may hold a secret.
+//! machine or names a file, or [`secrets`] says that it may hold a secret.
 
 use std::path::{Path, PathBuf};
 
@@ -12,10 +12,9 @@ use leasehold_common::bytes::hex;
 use leasehold_proto::v1::{SharedSetting, SharedSettings, SharedTable};
 use leasehold_proto_grpc::token::sha256;
 use leasehold_store::StoreConfig;
-use leasehold_store_hooks::Url;
 use toml::{Table, Value};
 
-use super::{FrontendFile, StoreFile};
+use super::{FrontendFile, StoreFile, secrets};
 
 pub(crate) const STORE_TABLES: &[&str] = &["history", "backup", "dns", SIGN_ON, "hook", "lookup"];
 pub(crate) const FRONTEND_TABLES: &[&str] = &["leasequery"];
@@ -161,7 +160,7 @@ fn describe_table(header: &str, table: &Table, node_file: &Path) -> SharedTable 
 }
 
 fn describe_setting(key: &str, value: &Value, node_file: &Path) -> SharedSetting {
-    let (public, secret) = split_secret(key, value);
+    let (public, secret) = secrets::split(key, value);
     let is_file = FILE_KEYS.contains(&key);
 
     let compared = match &secret {
@@ -181,37 +180,6 @@ fn describe_setting(key: &str, value: &Value, node_file: &Path) -> SharedSetting
         is_incomplete: secret.is_some(),
         compared,
     }
-}
-
-/// Returns the part of a value that may leave this machine and, if that is not all of it, what to compare instead.
-fn split_secret(key: &str, value: &Value) -> (Value, Option<Value>) {
-    match (key, value) {
-        ("url", Value::String(text)) => {
-            let origin = text
-                .parse()
-                .map(|url: Url| url.origin())
-                .unwrap_or_default();
-            let secret = (origin != *text).then(|| value.clone());
-            (origin.into(), secret)
-        }
-        ("program", Value::Array(command)) if command.len() > 1 => {
-            let (path, arguments) = command.split_at(1);
-            (path.to_vec().into(), Some(arguments.to_vec().into()))
-        }
-        ("attributes", Value::Table(all)) => {
-            let mut public = all.clone();
-            public.retain(|name, _| !may_be_password(name));
-            let secret = (public.len() < all.len()).then(|| value.clone());
-            (public.into(), secret)
-        }
-        _ => (value.clone(), None),
-    }
-}
-
-/// The meaning of a RADIUS attribute that is given by its number is not known.
-fn may_be_password(attribute: &str) -> bool {
-    attribute.eq_ignore_ascii_case("User-Password")
-        || !attribute.starts_with(|first: char| first.is_ascii_alphabetic())
 }
 
 fn sorted(value: &Value) -> Value {

@@ -7,6 +7,8 @@ use leasehold_config::parser::{Shape, Source, Table};
 use leasehold_config::{format_duration, parse_duration};
 use leasehold_store_hooks::{Url, WebhookConfig};
 
+use super::secrets::check_not_removed;
+
 const TIMEOUT_MAX: Duration = Duration::from_secs(60);
 
 pub(super) fn non_empty(text: &str) -> Result<String, String> {
@@ -70,7 +72,7 @@ pub(super) fn read_http(
     source: &Source,
     secret_file: Option<PathBuf>,
 ) -> Option<WebhookConfig> {
-    let url = table.parsed("url", str::parse::<Url>);
+    let url = table.parsed("url", |text| check_not_removed(text)?.parse::<Url>());
     let at = table.offset("ca");
     let ca = read_path(table, "ca", source);
 

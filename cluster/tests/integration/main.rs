@@ -9,6 +9,7 @@
 #![expect(clippy::unwrap_used, reason = "a panic fails the test")]
 
 mod admin_hosts;
+mod config_secrets;
 mod import;
 mod repeated_setup;
 mod unread_output;

@@ -1,6 +1,7 @@
 //! Removes secrets from settings and logs.
 //!
-//! Text in settings is kept only if it is known to be harmless, so a key that is added later cannot leak.
+//! A bundle leaves the site, so this removes more than [`secrets`] does: text in settings is kept only if it is known to
+//! be harmless.
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};
@@ -9,14 +10,15 @@ use jiff::Timestamp;
 use leasehold_config::parse_duration;
 use toml::Value;
 
-const REMOVED: &str = "(removed)";
+use crate::config::secrets::{self, REMOVED};
+
 /// The keys whose values are names, paths or keywords.
 const HARMLESS_KEYS: &str = "address allocator answering auto bootstrap_until buckets ca cert class classes cluster \
     conflict_resolution crl data domain events folder format frontends identify_by level link links lock_file lookup \
     lookup_fallback lookup_unknown name pools primary queue_size refresh reserve \
     secondary select_by status_socket store type update zone";
-/// Below these keys, a value of any form may be a password.
-const OPAQUE_KEYS: [&str; 4] = ["attributes", "program", "user_name", "vendor_options"];
+/// Below these keys, as below [`secrets::KEYS`], a value of any form is removed.
+const OPAQUE_KEYS: [&str; 2] = ["user_name", "vendor_options"];
 
 /// Redacts a valid node file or network file.
 pub(super) fn settings(text: &str) -> io::Result<String> {
@@ -31,7 +33,7 @@ pub(super) fn settings(text: &str) -> io::Result<String> {
 /// Sites name their own options, so in those a key says nothing about its value.
 fn redact(key: &str, value: &mut Value, is_option: bool) {
     match value {
-        _ if OPAQUE_KEYS.contains(&key) => *value = REMOVED.into(),
+        _ if secrets::KEYS.contains(&key) || OPAQUE_KEYS.contains(&key) => *value = REMOVED.into(),
         Value::Array(hosts) if key == "host" => {
             *value = format!("({} removed)", hosts.len()).into()
         }

@@ -231,7 +231,10 @@ fn settings_are_checked_and_printed_with_defaults() {
         effective.contains(r#"events = ["assigned", "released", "expired", "declined"]"#),
         "{effective}"
     );
-    assert_eq!(check(&effective), Ok(effective));
+    assert_eq!(
+        check(&effective.replace("(removed)", "secret")),
+        Ok(effective)
+    );
     for (settings, expected) in [
         ("", "either `url` or `program`"),
         ("url = 'http://[::1]'", "secret_file: missing"),

@@ -37,7 +37,10 @@ fn the_guide_is_valid_and_mistakes_are_named() {
         effective.contains("require_message_authenticator = true"),
         "{effective}"
     );
-    assert_eq!(check(&effective), Ok(effective));
+    assert_eq!(
+        check(&effective.replace("(removed)", "secret")),
+        Ok(effective)
+    );
     for (settings, expected) in [
         ("", "either `url` or `radius`"),
         ("radius = ['aaa.example.net']", "is not an address"),
