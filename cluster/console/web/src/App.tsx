@@ -18,7 +18,7 @@ import { Overview } from "./overview/Overview";
 import { usePolledCluster } from "./poll";
 import { Pools } from "./pools/Pools";
 import { href, useRoute } from "./route";
-import { logOut, useSession } from "./session";
+import { useLogin, useSession } from "./session";
 
 const TITLES = new Map([
   ["", "Links"],
@@ -35,6 +35,7 @@ const TITLES = new Map([
 export function App() {
   const { cluster, error } = usePolledCluster();
   const user = useSession();
+  const { notices, dismiss, logOut } = useLogin();
   const { page, subject } = useRoute();
   const section = page === "client" ? "clients" : TITLES.has(page) ? page : "";
   const pages = [...TITLES].filter(([target]) => target !== "audit" || user.role === "admin");
@@ -74,6 +75,10 @@ export function App() {
           {["session", "token"].includes(user.method) && <Button verb="Log out" work={logOut} />}
         </header>
         <main ref={main} tabIndex={-1}>
+          {notices.map((notice) => (
+            <Problem key={notice}>{notice}</Problem>
+          ))}
+          {notices.length > 0 && <Button verb="Dismiss" work={dismiss} />}
           <Problem>{error}</Problem>
           {connection.isClosed && (
             <Button

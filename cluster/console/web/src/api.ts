@@ -22,7 +22,23 @@ export const connection = {
   /** Without a leader, reads accept one node's possibly outdated data. */
   isStale: false,
   onUnauthenticated: () => {},
+  /** The browser's credential, which all tabs share, is now that of another user or role. */
+  onOtherUser: () => {},
 };
+
+/** The user whom this tab shows. The server refuses the tab's requests if they arrive as anyone else's. */
+let acting: { header: string; requests: AbortController } | undefined;
+
+/** A change of user also aborts the previous one's requests, so that none delivers data or leads to another. */
+export function actAs({ role, name }: { role: string; name: string }) {
+  // `fetch` sends each character as one byte.
+  const header = String.fromCharCode(...new TextEncoder().encode(`${role}:${name}`));
+  if (header === acting?.header) return;
+  acting?.requests.abort();
+  acting = { header, requests: new AbortController() };
+}
+
+export const RETRY_MS = 2000;
 
 /** Problem details (RFC 9457). */
 export class ApiError extends Error {
@@ -43,6 +59,8 @@ interface Options {
   body?: object;
   headers?: Record<string, string>;
   signal?: AbortSignal;
+  /** For the requests that find out or change who the user is. */
+  asAnyone?: boolean;
 }
 
 export const queryString = (query: Query) =>
@@ -52,7 +70,7 @@ export const queryString = (query: Query) =>
 export const parse = (json: string) =>
   JSON.parse(json, (_, value) => (typeof value === "string" ? visible(value) : value));
 
-export async function send(method: string, path: string, { query, body, headers, signal }: Options = {}) {
+export async function send(method: string, path: string, { query, body, headers, signal, asAnyone }: Options = {}) {
   const unreachable = new Error(
     isLocal
       ? "cannot reach `leasehold console`. If it has exited, restart it and open the new link."
@@ -61,29 +79,33 @@ export async function send(method: string, path: string, { query, body, headers,
   if (connection.isClosed) throw unreachable;
   const parameters = queryString({ stale: method === "GET" && connection.isStale, ...query });
   const isJson = body && !(body instanceof ArrayBuffer);
+  const user = asAnyone ? undefined : acting;
+  const aborted = AbortSignal.any([signal, user?.requests.signal].filter((one) => !!one));
   const response = await fetch(`v1/${path}${parameters && `?${parameters}`}`, {
     method,
     headers: {
       ...(connection.bearer && { Authorization: `Bearer ${connection.bearer}` }),
+      ...(user && { "Leasehold-Expected-User": user.header }),
       ...(isJson && { "Content-Type": "application/json" }),
       ...headers,
     },
     body: isJson ? JSON.stringify(body) : body,
-    signal,
+    signal: aborted,
     // Only a proxy redirects, to its sign-in page.
     redirect: "manual",
   }).catch(() => {
-    connection.isClosed ||= isLocal && !signal?.aborted;
+    connection.isClosed ||= isLocal && !aborted.aborted;
     throw unreachable;
   });
   if (response.ok) return response;
   const status = response.type === "opaqueredirect" ? 401 : response.status;
-  if (status === 401) connection.onUnauthenticated();
+  if (status === 401 && user) connection.onUnauthenticated();
   // A load balancer's error page is not JSON.
   const problem = await response
     .text()
     .then(parse)
     .catch(() => ({}));
+  if (problem.code === "other_user") connection.onOtherUser();
   throw new ApiError({ status, detail: `${location.host} responded with HTTP status ${status}`, ...problem });
 }
 
@@ -114,7 +136,10 @@ export async function getAll<T>(path: string, query?: Query, signal?: AbortSigna
 export const ifUnchanged = (etag?: string | null): Record<string, string> =>
   etag ? { "If-Match": etag } : { "If-None-Match": "*" };
 
-/** Runs `load` when `inputs` change and every `intervalMs`. On error, keeps the last result for the same inputs. */
+/**
+ * Runs `load` when `inputs` change, every `intervalMs`, and again while the store is unavailable. On error, keeps the
+ * last result for the same inputs.
+ */
 export function useLoad<T>(load: (signal: AbortSignal) => Promise<T>, inputs: unknown, intervalMs?: number) {
   const key = JSON.stringify(inputs);
   const [result, setResult] = useState<{ key: string; data?: T; error?: string }>();
@@ -125,14 +150,14 @@ export function useLoad<T>(load: (signal: AbortSignal) => Promise<T>, inputs: un
   useEffect(() => {
     const abort = new AbortController();
     let timer: number | undefined;
-    const done = (outcome: { data?: T; error?: string }) => {
+    const done = (outcome: { data?: T; error?: string }, delayMs = intervalMs) => {
       if (abort.signal.aborted) return;
       setResult((old) => ({ key, data: old?.key === key ? old.data : undefined, ...outcome }));
-      if (intervalMs) timer = window.setTimeout(refetch, intervalMs);
+      if (delayMs) timer = window.setTimeout(refetch, delayMs);
     };
     start(abort.signal).then(
       (data) => done({ data }),
-      (error) => done({ error: messageOf(error) }),
+      (error) => done({ error: messageOf(error) }, problemOf(error)?.status === 503 ? RETRY_MS : intervalMs),
     );
     return () => {
       abort.abort();

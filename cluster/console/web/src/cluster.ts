@@ -146,6 +146,8 @@ export interface Cluster {
   updated: string;
   status: Status;
   network: Network;
+  /** Differs from the version in `status` while the node withholds the network. */
+  networkVersion?: number;
   nodes: StoreNode[];
   frontends: Frontend[];
   pools: Pool[];

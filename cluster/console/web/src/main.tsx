@@ -5,7 +5,6 @@ import "./styles/editor.css";
 import { createRoot } from "react-dom/client";
 import { App } from "./App";
 import { connection, isLocal, storeKey } from "./api";
-import { DraftProvider } from "./network/draft";
 import { SessionProvider } from "./session";
 
 storeKey();
@@ -14,10 +13,7 @@ if (isLocal) connection.bearer = localStorage.getItem("key");
 // After a restart on the same port, the new link differs only in its fragment, so the browser would not reload.
 addEventListener("hashchange", () => storeKey() && location.reload());
 createRoot(document.getElementById("page") as HTMLElement).render(
-  // The draft outlives a session.
-  <DraftProvider>
-    <SessionProvider>
-      <App />
-    </SessionProvider>
-  </DraftProvider>,
+  <SessionProvider>
+    <App />
+  </SessionProvider>,
 );

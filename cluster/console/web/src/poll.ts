@@ -21,23 +21,30 @@ async function fetchCluster(last?: Cluster, failure?: string): Promise<Cluster> 
   const isSame = last?.status.cluster_id === status.cluster_id && last.status.incarnation === status.incarnation;
   const old = isSame ? last : undefined;
   const version = status.network_version;
-  const known: Network | undefined =
-    version === 0 ? {} : version === old?.status.network_version ? old.network : undefined;
-  const [network, nodes, sessions, pools, events] = await Promise.all([
-    known ?? get<Network>("network", {}, signal),
+  const known: Network | undefined = version === 0 ? {} : version === old?.networkVersion ? old.network : undefined;
+  // A node without a leader may serve only its status, which is still worth showing.
+  let refusal: string | undefined;
+  const withheld = (error: unknown) => {
+    if (!problem || !isUnavailable(error)) throw error;
+    refusal = messageOf(error);
+    return undefined;
+  };
+  const [network, nodes, sessions, pools, events = []] = await Promise.all([
+    known ?? get<Network>("network", {}, signal).catch(withheld),
     getAll<StoreNode>("nodes", {}, signal),
     getAll<FrontendInfo>("frontends", { latest: true }, signal),
     getAll<Pool>("pools", {}, signal),
-    getAll<ClusterEvent>("events", { after: old?.events[0]?.number }, signal),
+    getAll<ClusterEvent>("events", { after: old?.events[0]?.number }, signal).catch(withheld),
   ]);
   const frontends = sessions
     .filter(({ latest }) => latest)
     .map((info) => describeFrontend(info, old?.frontends ?? [], version > 0));
   return {
-    problem,
+    problem: refusal && refusal !== problem ? `${problem}\n${refusal}` : problem,
     updated: new Date().toISOString(),
     status,
-    network,
+    network: network ?? old?.network ?? {},
+    networkVersion: network ? version : old?.networkVersion,
     nodes,
     frontends,
     pools,

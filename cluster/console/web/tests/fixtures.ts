@@ -1,6 +1,6 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { test as base, expect, type Page } from "@playwright/test";
+import { test as base, expect, type Page, type Route } from "@playwright/test";
 import axe from "axe-core";
 import { Site } from "./site";
 
@@ -60,6 +60,24 @@ export const press = (page: Page, name: string) => page.getByRole("button", { na
 export async function logIn(page: Page, token: string) {
   await page.getByLabel("API token").fill(token);
   await press(page, "Log in");
+}
+
+/** Holds back a tab's reads, so that it cannot notice a change by itself. Returns a function that releases them. */
+export async function holdPolls(page: Page) {
+  let release = () => {};
+  const released = new Promise<void>((resolve) => {
+    release = resolve;
+  });
+  // Polls run one after another, so no other is under way once one has been held.
+  await new Promise<void>((isHeld, fail) => {
+    const hold = async (route: Route) => {
+      if (/\/v1\/(status|nodes)\b/.test(route.request().url())) isHeld();
+      if (route.request().method() === "GET") await released;
+      await route.continue();
+    };
+    page.route(/\/v1\/(?!session)/, hold).catch(fail);
+  });
+  return release;
 }
 
 export async function fill(page: Page, fields: Record<string, string>) {

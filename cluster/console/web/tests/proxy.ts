@@ -11,7 +11,7 @@ import { PROVIDER_PORT, PROXY_PORT, type Site, signOnExample } from "./site";
 export const PROXY = `https://127.0.0.1:${PROXY_PORT}`;
 export const ISSUER = `http://127.0.0.1:${PROVIDER_PORT}`;
 
-const GROUPS: Record<string, string[]> = { Ada: ["staff", "dhcp-admins"], hal: ["help-desk"] };
+const GROUPS: Record<string, string[]> = { Ada: ["staff", "dhcp-admins"], Łucja: ["dhcp-admins"], hal: ["help-desk"] };
 const MODULES = "mpm_event authn_core authz_core authz_user ssl headers proxy proxy_http auth_openidc".split(" ");
 
 function startProvider() {
@@ -35,7 +35,8 @@ function startProvider() {
     if (!pathname.startsWith("/interaction/")) return serve(request, response);
 
     const accountId = searchParams.get("user");
-    if (!accountId) return response.setHeader("content-type", "text/html").end("<form><input name=user></form>");
+    if (!accountId)
+      return response.setHeader("content-type", "text/html; charset=utf-8").end("<form><input name=user></form>");
 
     const grant = new provider.Grant({ accountId, clientId: "leasehold" });
     grant.addOIDCScope("openid email");

@@ -1,5 +1,5 @@
 import { expect, type Page } from "@playwright/test";
-import { expectUsable, go, press, runAction, screenshot, search, test } from "./fixtures";
+import { expectUsable, go, holdPolls, press, runAction, screenshot, search, stateOf, test } from "./fixtures";
 import { ISSUER, PROXY, startProxy } from "./proxy";
 
 const DRAIN = `${PROXY}/v1/frontends/fe-b/drain`;
@@ -66,4 +66,48 @@ test("users cannot choose their own name or groups", async ({ page }) => {
   await signIn(page, "guest");
   await expect(page.getByRole("alert")).toContainText("uest@example.net is in no group that has a role");
   await expect(page.getByLabel("API token")).toBeHidden();
+});
+
+test("a change is refused after another user has signed in in a second tab", async ({ page }) => {
+  await signIn(page, "Ada");
+  await go(page, "Overview");
+  await press(page, "Drain: fe-b");
+  const release = await holdPolls(page);
+  await page.context().clearCookies();
+  const other = await page.context().newPage();
+  await signIn(other, "Łucja");
+  await expect(other.getByRole("banner")).toContainText("Łucja@example.net (admin)");
+
+  const [response] = await Promise.all([page.waitForResponse(/\/drain/), press(page, "Drain")]);
+  expect(response.status()).toBe(409);
+  release();
+  await expect(page.getByRole("banner")).toContainText("Łucja@example.net (admin)");
+  await go(page, "Overview");
+  await expect(stateOf(page, "fe-b")).toHaveText("up");
+});
+
+test("a draft survives signing in again only for the same user", async ({ page }) => {
+  const editor = page.getByRole("textbox", { name: "Network file" });
+  await signIn(page, "Ada");
+  await go(page, "Network");
+  await editor.press("#");
+
+  for (const [user, text] of [
+    ["Ada", /^#\[options]/],
+    ["Łucja", /^\[options]/],
+  ] as const) {
+    await page.context().clearCookies();
+    await expect(page.getByRole("alert")).toContainText("Your session has ended");
+    const link = page.getByRole("link", { name: "sign in from a new tab" });
+    const [other] = await Promise.all([page.context().waitForEvent("page"), link.click()]);
+    await other.getByRole("textbox").fill(user);
+    await other.keyboard.press("Enter");
+    await expect(other.getByRole("banner")).toContainText(user);
+    await other.close();
+
+    await press(page, "Continue");
+    await expect(page.getByRole("banner")).toContainText(user);
+    await go(page, "Network");
+    await expect(editor).toHaveText(text);
+  }
 });

@@ -1,8 +1,15 @@
-//! Protects the console and the API from other pages in the user's browser.
+//! Protects the console and the API from other pages and other logins in the user's browser.
 
-use axum::http::HeaderMap;
 use axum::http::header::{HOST, ORIGIN};
 use axum::http::uri::Authority;
+use axum::http::{HeaderMap, StatusCode};
+use serde_json::json;
+
+use super::callers::Caller;
+use crate::problem::Problem;
+
+/// `ROLE:NAME` in UTF-8, with the values that `GET /v1/session` returned.
+const USER_HEADER: &str = "Leasehold-Expected-User";
 
 /// The path, media type and content of each of the page's files.
 pub type Files = &'static [(&'static str, &'static str, &'static [u8])];
@@ -35,6 +42,22 @@ pub(super) fn is_cross_origin(headers: &HeaderMap, scheme: &str) -> bool {
             .get(HOST)
             .is_none_or(|host| origin.as_bytes() != [scheme.as_bytes(), host.as_bytes()].concat())
     })
+}
+
+/// Refuses a request that was meant to be another user's. All tabs share their cookies, so a login in one tab, here or
+/// at a proxy, changes who the others act as.
+pub(super) fn check_user(headers: &HeaderMap, caller: &Caller) -> Result<(), Problem> {
+    for expected in headers.get_all(USER_HEADER) {
+        let session = json!(caller);
+        let [role, name] = ["role", "name"].map(|key| session[key].as_str().unwrap_or_default());
+        if expected.as_bytes() != format!("{role}:{name}").as_bytes() {
+            let detail = format!(
+                "the request was refused, because it is from {name} ({role}) and {USER_HEADER} names another user"
+            );
+            return Err(Problem::new(StatusCode::CONFLICT, "other_user", detail));
+        }
+    }
+    Ok(())
 }
 
 /// Guards plain HTTP against DNS rebinding. Any port is accepted, to allow `ssh -L`.

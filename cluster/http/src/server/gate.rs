@@ -108,6 +108,7 @@ impl Gate {
 
         let label = caller.label();
         self.rate.admit(&label, Instant::now())?;
+        browser::check_user(request.headers(), &caller)?;
 
         // Keep new connections from displacing this one, as long as the caller's quota allows.
         if peer.protected.get().is_none()

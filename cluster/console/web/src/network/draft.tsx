@@ -1,4 +1,4 @@
-// The network file being edited. It persists across page navigation.
+// The network file being edited. It persists across page navigation and sessions, until the user changes.
 import { createContext, type Dispatch, type ReactNode, type SetStateAction, use, useEffect, useState } from "react";
 import { problemOf, send } from "../api";
 
