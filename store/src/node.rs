@@ -175,14 +175,6 @@ impl StoreProcess {
         let mut tasks = vec![
             tokio::spawn(sampler.run(health_sender)),
             tokio::spawn(Arc::clone(&backups).run()),
-            tokio::spawn(credentials.clone().serve_joins(joins)),
-            tokio::spawn(credentials.clone().maintain()),
-            tokio::spawn(credentials.clone().remember()),
-            tokio::spawn(
-                credentials
-                    .clone()
-                    .revoke_removed(services.removed_frontends),
-            ),
             tokio::spawn(services.leases.follow()),
             tokio::spawn(crate::first_start::record(node.clone(), config.clone())),
             tokio::spawn(maintain_index(Arc::clone(node.replica()))),
@@ -195,6 +187,7 @@ impl StoreProcess {
             tokio::spawn(report_health(services.health, leading.clone())),
             tokio::spawn(watch_failures(node.stopped(), fatal_error, ended)),
         ];
+        tasks.extend(credentials.spawn_tasks(joins, services.removed_frontends));
         tasks.extend(spawn_history_tasks(history, &config, &node, connector));
 
         tracing::info!(event = "store_up", name = %config.name, cluster = %config.cluster, %address, "the store node is up");

@@ -102,6 +102,25 @@ impl FrontendFile {
     }
 }
 
+fn read_store(frontend: &mut Table<'_>) -> Vec<Located<String>> {
+    let has_store = frontend.has("store");
+    let store_at = frontend.offset("store");
+    let store = frontend.list("store", peer_address);
+    if !has_store {
+        frontend.missing(
+            "store",
+            "list the store nodes, such as [\"store-1:7547\", \"store-2:7547\", \"store-3:7547\"]",
+        );
+    } else if store.is_empty() {
+        frontend.problem(
+            store_at,
+            "store",
+            "no valid address; list at least one store node",
+        );
+    }
+    store
+}
+
 fn read<'d>(mut root: Table<'d>, problems: &'d Problems<'d>) -> Option<FrontendFile> {
     let Some(mut frontend) = root.table("frontend") else {
         root.missing(
@@ -122,22 +141,7 @@ fn read<'d>(mut root: Table<'d>, problems: &'d Problems<'d>) -> Option<FrontendF
         name("cluster name"),
     );
 
-    let has_store = frontend.has("store");
-    let store_at = frontend.offset("store");
-    let store = frontend.list("store", peer_address);
-    if !has_store {
-        frontend.missing(
-            "store",
-            "list the store nodes, such as [\"store-1:7547\", \"store-2:7547\", \"store-3:7547\"]",
-        );
-    } else if store.is_empty() {
-        frontend.problem(
-            store_at,
-            "store",
-            "no valid address; list at least one store node",
-        );
-    }
-
+    let store = read_store(&mut frontend);
     let port = frontend.number("listen_port", 1, u64::from(u16::MAX));
     let address = frontend.parsed("listen_address", parse_listen_address);
 

@@ -41,7 +41,7 @@ pub fn save(cert: &Path, members: &[StoreMember]) {
         .iter()
         .map(|node| format!("{} {}\n", node.address, node.name))
         .collect();
-    if let Err(error) = files::replace(&file_of(cert), &lines.concat()) {
+    if let Err(error) = files::replace(&file_of(cert), lines.concat()) {
         tracing::debug!(%error, "cannot save the list of store nodes");
     }
 }

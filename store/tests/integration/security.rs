@@ -47,7 +47,6 @@ async fn certificate_determines_permissions() {
         let result = if change {
             let request = v1::ApplyNetworkRequest {
                 network: Some(network()),
-                dry_run: true,
                 ..Default::default()
             };
             admin.apply_network(request).await.map(drop)

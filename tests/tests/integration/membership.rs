@@ -37,7 +37,9 @@ fn one_node_grows_to_three_and_five_shrinks_to_three_and_is_restarted_node_by_no
         // Remove the leader, the only node listed in the frontend's file and the admin profile.
         site.admin_json(&["nodes", "lead", "store-1"]);
         site.admin_json(&["nodes", "remove", "store-1"]);
+        site.refuses("status -c admin.toml", "revoked");
         let remaining = ["store-2", "store-3", "store-5"];
+        site.write_profile(&remaining);
         for name in ["store-4", "store-1"] {
             assert_eq!(site.wait_exit(name), Some(1));
             site.wait_logged(name, REMOVED);
@@ -204,6 +206,11 @@ fn changes_that_risk_quorum_or_data_are_refused_cleanly() {
         site.admin_json(&["nodes", "remove", "store-2"])["changed"],
         false
     );
+    site.start("store-2", &[]);
+    assert_eq!(site.wait_exit("store-2"), Some(1));
+    site.wait_logged("store-2", "its certificate is revoked");
+
+    site.run("certs renew --dir authority authority/store-store-2.pem");
     for _ in ["it learns of it", "it remembers"] {
         site.start("store-2", &[]);
         assert_eq!(site.wait_exit("store-2"), Some(1));

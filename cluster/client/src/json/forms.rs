@@ -152,4 +152,8 @@ pub(super) const UNIX_MILLIS: &[&str] = &[
     "WatchLeasesRequest.since_unix_ms",
 ];
 
-pub(super) const UNIX_SECONDS: &[&str] = &["TokenInfo.expires_unix_secs"];
+pub(super) const UNIX_SECONDS: &[&str] = &[
+    "CredentialInfo.expires_unix_secs",
+    "TokenInfo.created_unix_secs",
+    "TokenInfo.expires_unix_secs",
+];

@@ -68,7 +68,7 @@ export async function holdPolls(page: Page) {
   const released = new Promise<void>((resolve) => {
     release = resolve;
   });
-  // Polls run one after another, so no other is under way once one has been held.
+  // Polls run one after another, so no other is in flight once one has been held.
   await new Promise<void>((isHeld, fail) => {
     const hold = async (route: Route) => {
       if (/\/v1\/(status|nodes)\b/.test(route.request().url())) isHeld();

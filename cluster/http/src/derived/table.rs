@@ -169,11 +169,6 @@ fn nodes() -> Vec<Route> {
 fn credentials() -> Vec<Route> {
     vec![
         rpc("GET /v1/access", "Credentials/ListAccess").list(&["owner", "kind", "id"]),
-        rpc("DELETE /v1/access/{name}", "Credentials/RevokeCertificates")
-            .confirm(
-                "The node or user loses access, and so do the tokens that the user has created.",
-            )
-            .unary(),
         rpc("GET /v1/tokens", "Credentials/ListTokens").list(&["name", "id"]),
         rpc("POST /v1/tokens", "Credentials/CreateToken")
             .summary("Creates an API token.")

@@ -16,6 +16,7 @@ fn every_administrative_rpc_has_a_route() {
         "Renew",
         "InstallSigner",
         "CheckToken",
+        "MergeCredentials",
     ];
     let in_server = ["CreateSession", "DeleteSession"];
     let is_exempt = |name: &str| not_forwarded.contains(&name) || in_server.contains(&name);

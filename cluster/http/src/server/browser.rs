@@ -3,7 +3,6 @@
 use axum::http::header::{HOST, ORIGIN};
 use axum::http::uri::Authority;
 use axum::http::{HeaderMap, StatusCode};
-use serde_json::json;
 
 use super::callers::Caller;
 use crate::problem::Problem;
@@ -47,9 +46,8 @@ pub(super) fn is_cross_origin(headers: &HeaderMap, scheme: &str) -> bool {
 /// Refuses a request that was meant to be another user's. All tabs share their cookies, so a login in one tab, here or
 /// at a proxy, changes who the others act as.
 pub(super) fn check_user(headers: &HeaderMap, caller: &Caller) -> Result<(), Problem> {
+    let Caller { role, name, .. } = caller;
     for expected in headers.get_all(USER_HEADER) {
-        let session = json!(caller);
-        let [role, name] = ["role", "name"].map(|key| session[key].as_str().unwrap_or_default());
         if expected.as_bytes() != format!("{role}:{name}").as_bytes() {
             let detail = format!(
                 "the request was refused, because it is from {name} ({role}) and {USER_HEADER} names another user"

@@ -40,8 +40,8 @@ pub(super) enum LoginMethod {
 /// The sender of a request.
 #[derive(Clone, Debug, Serialize, JsonSchema)]
 pub(super) struct Caller {
-    name: String,
-    role: &'static str,
+    pub(super) name: String,
+    pub(super) role: &'static str,
     pub(super) cluster: String,
     pub(super) method: LoginMethod,
     /// When the credential expires, in RFC 3339 format.

@@ -11,6 +11,9 @@ use rustls::{AlertDescription, CertificateError};
 
 use crate::identity::IdentityError;
 
+/// Part of the error when a peer has refused this process as revoked.
+pub const OWN_CERTIFICATE_REVOKED: &str = "our certificate has been revoked";
+
 /// The file that an error is about.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum FileKind {
@@ -206,7 +209,7 @@ fn explain_alert(alert: AlertDescription) -> String {
         AlertDescription::CertificateRequired | AlertDescription::NoCertificate => {
             "it requires a certificate issued by its cluster's CA".to_owned()
         }
-        AlertDescription::CertificateRevoked => "our certificate has been revoked".to_owned(),
+        AlertDescription::CertificateRevoked => OWN_CERTIFICATE_REVOKED.to_owned(),
         AlertDescription::CertificateExpired => "our certificate has expired or is not valid yet; check the clocks, then renew it or join with a token for the same name".to_owned(),
         AlertDescription::UnknownCA => "it does not trust the CA that signed our certificate".to_owned(),
         AlertDescription::DecryptError => {

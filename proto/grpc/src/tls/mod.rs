@@ -30,7 +30,7 @@ mod watch;
 mod tests;
 
 pub use connect::{CONNECT_TIMEOUT, Connector, channel, connector, endpoint};
-pub use error::{ConnectError, FileKind, TlsError};
+pub use error::{ConnectError, FileKind, OWN_CERTIFICATE_REVOKED, TlsError};
 pub use established::ConnectionLimits;
 pub use half_open::{HalfOpen, Source};
 pub use https::{Https, HttpsFiles};

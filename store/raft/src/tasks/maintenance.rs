@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-use leasehold_proto_grpc::tls::prefetch;
+use leasehold_proto_grpc::tls::{OWN_CERTIFICATE_REVOKED, prefetch};
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::{ChangeMembers, ServerState};
 
@@ -27,6 +27,20 @@ const LIVENESS_WINDOW: Duration = Duration::from_secs(1);
 
 fn is_recent(seen_ago: Option<Duration>) -> bool {
     seen_ago.is_some_and(|ago| ago < clock::real(LIVENESS_WINDOW))
+}
+
+/// A node that was removed while it was down cannot ask about that, because its certificate is refused.
+fn stop_if_revoked(inner: &Inner) {
+    let failures = inner.channels.failures();
+    if failures
+        .values()
+        .any(|why| why.contains(OWN_CERTIFICATE_REVOKED))
+    {
+        inner.stop.trigger(
+            "this node was removed from the store or replaced, and its certificate is revoked; disable its \
+             service, or give it a new certificate",
+        );
+    }
 }
 
 /// Runs until the node stops.
@@ -67,6 +81,9 @@ pub(crate) async fn run(inner: Arc<Inner>) {
                 inner
                     .leader_lost
                     .store(leader_monitor.is_lost(Instant::now()), Ordering::Relaxed);
+                if leader_monitor.is_down() {
+                    stop_if_revoked(&inner);
+                }
             }
             continue;
         }

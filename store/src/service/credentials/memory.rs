@@ -32,7 +32,10 @@ pub(crate) struct Memory {
     security: Security,
     replica: SharedReplica,
     file: Option<PathBuf>,
+    /// Never held while waiting for the replica.
     state: Mutex<State>,
+    /// The serial numbers of the callers' certificates. Every request checks this, including Raft's.
+    seen: Mutex<BTreeSet<Arc<str>>>,
     /// What the file contains. Locked while it is written.
     saved: Mutex<CredentialsRow>,
 }
@@ -43,8 +46,6 @@ struct State {
     row: CredentialsRow,
     /// The machine's row, if it has been merged with `row` and lacks nothing.
     merged_with: Option<CredentialsRow>,
-    /// The serial numbers of the callers' certificates.
-    seen: BTreeSet<Arc<str>>,
 }
 
 impl Memory {
@@ -64,6 +65,7 @@ impl Memory {
             replica: Arc::clone(replica),
             file,
             state: Mutex::default(),
+            seen: Mutex::default(),
             saved: Mutex::new(saved.clone()),
         };
         memory.add(&saved);
@@ -87,15 +89,15 @@ impl Memory {
 
     /// Records the certificate of a caller, which the TLS handshake has verified.
     pub(crate) fn add_caller(&self, serial: &str, chain: &[CertificateDer<'_>]) {
-        let mut state = self.state.lock();
-        if state.seen.contains(serial) {
+        let mut seen = self.seen.lock();
+        if seen.contains(serial) {
             return;
         }
-        if state.seen.len() >= SEEN_MAX {
-            state.seen.clear();
+        if seen.len() >= SEEN_MAX {
+            seen.clear();
         }
-        state.seen.insert(serial.into());
-        drop(state);
+        seen.insert(serial.into());
+        drop(seen);
 
         self.add_certificates([chain], false);
     }
@@ -153,7 +155,10 @@ impl Memory {
     }
 
     pub(crate) fn revoked_before(&self) -> RevokedBefore {
-        let row = self.row();
+        self.revoked_in(&self.row())
+    }
+
+    fn revoked_in(&self, row: &CredentialsRow) -> RevokedBefore {
         let revoked = row.holders.iter().filter_map(|holder| {
             let role = holder.role.parse().ok()?;
             let identity = Identity::new(self.cluster.as_str(), role, holder.name.as_str()).ok()?;
@@ -166,8 +171,8 @@ impl Memory {
     /// Learns from the state machine, and enforces the revocations of both. Returns whether the cluster lacks something
     /// that it can take.
     pub(crate) fn update(&self) -> bool {
-        let mut state = self.state.lock();
         let replica = self.replica.lock();
+        let mut state = self.state.lock();
         let machine = &replica.machine;
         if state.merged_with.as_ref() == Some(machine.credentials()) {
             return false;
@@ -187,10 +192,10 @@ impl Memory {
         merged.tokens.retain(is_api_token);
         state.row = merged;
         state.merged_with = (can_merge && !has_news).then_some(own);
-        drop(state);
 
+        // Still under the lock, so that a concurrent update cannot install an older list.
         if let Security::Mutual(tls) = &self.security {
-            tls.set_revoked(self.revoked_before());
+            tls.set_revoked(self.revoked_in(&state.row));
         }
         has_news
     }

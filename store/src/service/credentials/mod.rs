@@ -23,14 +23,16 @@ use leasehold_proto_grpc::identity::{Identity, PeerInfo, Role, require_role};
 use leasehold_proto_grpc::services::credentials_client::CredentialsClient;
 use leasehold_proto_grpc::services::credentials_server::Credentials;
 use leasehold_proto_grpc::signer::{SIGNER_FILE, Signer};
-use leasehold_proto_grpc::tls::{self, MutualTls, Security};
+use leasehold_proto_grpc::tls::{self, JoinCall, MutualTls, Security};
 use leasehold_store_core::credentials::merge;
 use leasehold_store_core::machine::{Command, CredentialRefusal, Outcome};
 use prost::Message;
+use tokio::sync::mpsc;
+use tokio::task::JoinHandle;
 use tonic::transport::Channel;
 use tonic::{Request, Response, Status};
 
-use super::admin::AdminService;
+use super::admin::{AdminService, RemovedFrontend};
 use super::audit::{AuditedCall, authorize};
 use crate::clock::unix_secs;
 pub(crate) use memory::Memory;
@@ -163,7 +165,19 @@ impl Credentials for CredentialsService {
         &self,
         request: Request<v1::MergeCredentialsRequest>,
     ) -> RpcResult<v1::MergeCredentialsAnswer> {
-        require_role(&request, &[Role::Store])?;
+        // A node that is not a member yet must not be able to add a token.
+        let caller = require_role(&request, &[Role::Store])?;
+        let is_member = |who: &Identity| {
+            self.members()
+                .iter()
+                .any(|member| member.name == who.name())
+        };
+        if !caller.identity().is_none_or(is_member) {
+            return Err(Status::failed_precondition(
+                "the caller is not a member of the store",
+            ));
+        }
+
         let row =
             v1::CredentialsRow::decode(&request.get_ref().credentials[..]).map_err(invalid)?;
         self.merge(row).await?;
@@ -207,6 +221,19 @@ impl Credentials for CredentialsService {
 }
 
 impl CredentialsService {
+    pub(crate) fn spawn_tasks(
+        &self,
+        joins: mpsc::Receiver<JoinCall>,
+        removed_frontends: mpsc::Receiver<RemovedFrontend>,
+    ) -> [JoinHandle<()>; 4] {
+        [
+            tokio::spawn(self.clone().serve_joins(joins)),
+            tokio::spawn(self.clone().maintain()),
+            tokio::spawn(self.clone().remember()),
+            tokio::spawn(self.clone().revoke_removed(removed_frontends)),
+        ]
+    }
+
     fn audited<T>(&self, request: &Request<T>, subject: &str) -> Result<AuditedCall, Status> {
         AuditedCall::start(&self.admin.replica, request, ADMIN, subject)
     }

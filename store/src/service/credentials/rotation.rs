@@ -104,15 +104,16 @@ impl CredentialsService {
 
         let (leaf, intermediates) = chain.split_first().ok_or_else(|| invalid("empty chain"))?;
         let old = certificate_info(leaf).map_err(invalid)?;
-        let material = self.tls()?.current();
-        let is_current = root_subject(&chain).is_some_and(|ca| material.trusted().contains(&ca));
+        let is_current = root_subject(&chain).as_ref() == Some(&signer.ca);
         if is_current || !is_endorsed(leaf, &predecessors, intermediates) {
             return Err(invalid(
                 "the certificate is not from a CA that was replaced",
             ));
         }
 
-        let is_listed = revoked_serials(&signer.text).contains(&old.origin.serial);
+        let cluster_files = self.cluster_files()?;
+        let lists = format!("{}{}", signer.text, cluster_files.crl);
+        let is_listed = revoked_serials(&lists).contains(&old.origin.serial);
         let revoked = self.memory.revoked_before();
         let why =
             if is_listed || is_revoked(&revoked, &old.identity, old.renews, old.origin.unix_secs) {
@@ -124,7 +125,7 @@ impl CredentialsService {
             } else {
                 return Ok(v1::Joined {
                     certificate: self.sign_again(&old)?,
-                    cluster_files: Some(self.cluster_files()?),
+                    cluster_files: Some(cluster_files),
                     endorsements: predecessors.iter().map(|der| der.to_vec()).collect(),
                     ..Default::default()
                 });

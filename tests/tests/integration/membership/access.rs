@@ -305,7 +305,10 @@ fn ended_access_stays_ended_and_other_access_stays() {
     site.run(&format!("certs revoke {ROOT} --role viewer --name ben"));
     site.https(NODE)
         .bearer(&kept)
-        .delete("/v1/access/carl?confirm=true")
+        .post(
+            "/v1/certificates/revoke?confirm=true",
+            &json!({ "name": "carl" }),
+        )
         .expect(200);
     site.run(&format!("token revoke {ROOT} {revoked}"));
     site.https(NODE)

@@ -79,7 +79,7 @@ fn an_interrupted_rotation_under_load_locks_out_only_stolen_keys() {
     let mut site = Site::single();
     site.join_stores();
     site.join_frontend("1d");
-    for name in ["anna", "idle", "leaver"] {
+    for name in ["anna", "idle", "leaver", "midway"] {
         site.add_admin(name);
     }
     site.run("access revoke leaver -c admin.toml");
@@ -91,17 +91,28 @@ fn an_interrupted_rotation_under_load_locks_out_only_stolen_keys() {
         for step in ["Step 1", "Step 2", "Step 3"] {
             site.interrupt_rotation(step);
             for profile in PROFILES {
-                site.run(&format!("status --check -c {profile}"));
+                site.run(&format!("status -c {profile}"));
             }
             site.restart("store-3");
+            if step == "Step 2" {
+                // It trusts only the old CA, which the first node no longer uses.
+                let first = site.address("store-1");
+                site.run(&format!("status --store {first} --ca midway/admin/ca.pem --cert midway/admin/cert.pem --key midway/admin/key.pem"));
+            }
         }
         site.run("certs rotate -c admin.toml");
+    });
+
+    until("a healthy cluster", || {
+        let output = site.admin(&["status", "--check"]);
+        let problems = String::from_utf8_lossy(&output.stdout);
+        output.status.success().then_some(()).ok_or(problems.into())
     });
 
     let new_ca = site.read("authority/ca.pem");
     assert!(new_ca != old_ca && new_ca.matches("BEGIN").count() == 1);
     for profile in PROFILES.iter().chain(&["idle/admin.toml"]) {
-        site.run(&format!("status --check -c {profile}"));
+        site.run(&format!("status -c {profile}"));
     }
     for dir in [
         "store",

@@ -157,9 +157,9 @@ impl Credential {
         )?;
 
         // Stage both first, so that they mismatch only between the two renames.
-        let new_key = StagedFile::replacing(&self.key, &key.serialize_pem());
-        let new_cert = StagedFile::replacing(&self.cert, &certificate.pem())
-            .map_err(file_error(&self.cert))?;
+        let new_key = StagedFile::replacing(&self.key, key.serialize_pem());
+        let new_cert =
+            StagedFile::replacing(&self.cert, certificate.pem()).map_err(file_error(&self.cert))?;
 
         // The old certificate stays valid during the overlap, and revoking it requires a copy.
         let old_copy_error = ca.save_copy(&self.identity, &old, &read(&self.cert)?);

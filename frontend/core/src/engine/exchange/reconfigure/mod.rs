@@ -142,7 +142,7 @@ impl Reconfigures {
         let includes_key = match message.kind {
             MessageKind::Request | MessageKind::InformationRequest => true,
             MessageKind::Solicit => message.rapid_commit && link.rapid_commit,
-            // A client that only renews would otherwise keep its old key for good.
+            // A client that only renews would otherwise keep its old key forever.
             MessageKind::Renew | MessageKind::Rebind => self.is_secret_replaced,
             _ => false,
         };
