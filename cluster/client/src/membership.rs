@@ -85,15 +85,11 @@ pub async fn check_retirement(access: &StoreAccess, name: &str) -> Result<bool, 
         )));
     }
 
-    // The operator role may drain, but could not finish.
-    let request = v1::ListTokensRequest::default();
-    access
-        .call_on(async |node| CredentialsClient::new(node).list_tokens(request).await)
-        .await?;
-
+    // The operator role may drain but not change the network, so check with a dry run before draining.
     let dry_run = v1::ApplyNetworkRequest {
         network: Some(new),
         dry_run: true,
+        will_apply: true,
         ..Default::default()
     };
     retry_during_election(async || {

@@ -267,16 +267,21 @@ fn next_step(
     let role = identity.role();
     let file = to.file(role);
     let quoted = shell_quote(&file.display().to_string());
+    let example = if role == Role::Routes {
+        "routes --once"
+    } else {
+        "status"
+    };
     Ok(if role.is_node() && to.dir == Path::new(PACKAGE_DIR) {
         format!("systemctl enable --now leasehold-{role}")
     } else if role.is_node() {
         format!("leasehold {role} -c {quoted} &")
     } else if command.dir.is_some() {
-        format!("leasehold -c {quoted} status")
+        format!("leasehold -c {quoted} {example}")
     } else {
         match Contexts::for_user()?.adopt(identity.cluster(), &file)? {
-            name if Contexts::selected()?.as_ref() == Some(&name) => "leasehold status".to_owned(),
-            name => format!("leasehold --context {name} status"),
+            name if Contexts::selected()?.as_ref() == Some(&name) => format!("leasehold {example}"),
+            name => format!("leasehold --context {name} {example}"),
         }
     })
 }

@@ -23,8 +23,9 @@ pub enum StartError {
     Damaged(#[from] LogDamage),
     /// An administrator has removed this node.
     #[error(
-        "this node was removed from the store; disable its service. To add it back, give it a new certificate, \
-         start it with --rejoin and run `leasehold nodes add`"
+        "this node was removed from the store; disable its service. To add it back, join it again with a token \
+         for its name and start it with --rejoin. With an offline CA, issue a new certificate, start it with --rejoin \
+         and run `leasehold nodes add`"
     )]
     Removed,
     /// Rejoining would set aside data that the other nodes may be unable to resupply.

@@ -49,5 +49,6 @@ code=7 poll 'status --check' COMMUNICATIONS-INTERRUPTED
 run declare-down
 run 'leasehold conflicts'
 sed 's/"fe-a", //' "$site/network.toml" >"$WORK/desk/home/network.toml"
-wait_until admin network apply network.toml
+version=$(admin network history | awk 'END { print $1 }')
+wait_until admin network apply network.toml --expected-version "$version"
 run 'frontend remove'

@@ -115,7 +115,7 @@ pub(super) async fn create(
         .await
 }
 
-pub(super) async fn list(
+pub(crate) async fn list(
     access: &StoreAccess,
     stale: bool,
 ) -> Result<Vec<v1::TokenInfo>, AdminError> {
@@ -124,6 +124,18 @@ pub(super) async fn list(
         .call_on(async |node| CredentialsClient::new(node).list_tokens(request).await)
         .await?;
     Ok(answer.tokens)
+}
+
+pub(crate) async fn revoke(access: &StoreAccess, id: &str) -> Result<(), AdminError> {
+    let request = v1::RevokeTokenRequest { id: id.to_owned() };
+    access
+        .call_on(async |node| {
+            CredentialsClient::new(node)
+                .revoke_token(request.clone())
+                .await
+        })
+        .await?;
+    Ok(())
 }
 
 async fn find_existing(
@@ -187,14 +199,7 @@ pub(super) async fn run(
             global.render_messages(&tokens, format_table)
         }
         TokenAction::Revoke { id } => {
-            let request = v1::RevokeTokenRequest { id: id.clone() };
-            access
-                .call_on(async |node| {
-                    CredentialsClient::new(node)
-                        .revoke_token(request.clone())
-                        .await
-                })
-                .await?;
+            revoke(access, id).await?;
             global.render(&serde_json::json!({ "revoked": id }), |_| {
                 format!("Revoked token {id}.")
             })

@@ -152,7 +152,7 @@ codes! {
     CaUntrusted("ca_untrusted", Action, Certificates, "nodes do not trust all their peers"):
         "copy the CA's ca.pem and crl.pem to that node";
     CaUnused("ca_unused", Action, Certificates, "nodes trust a CA that no node uses"):
-        "complete the rotation with `leasehold certs rotate reissue --dir CA_DIR` and `leasehold certs rotate finish \
+        "run `leasehold certs rotate` again. With an offline CA, run `leasehold certs rotate reissue --dir CA_DIR` and `leasehold certs rotate finish \
          --dir CA_DIR`, and distribute the files after each step; see docs/guides/certificates.md";
     RelaysUnrestricted("relays_unrestricted", Action, Frontends, "interfaces let clients impersonate a relay"): EDIT;
     ClockWrong("clock_wrong", Action, Clocks, "clocks are wrong"):

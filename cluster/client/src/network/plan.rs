@@ -49,6 +49,8 @@ pub struct Proposal<'a> {
     pub copy_of: Option<u64>,
     /// The [`printed_version`] of the file as its author sent it.
     pub printed_from: Option<u64>,
+    /// Otherwise, planning fails unless the caller may apply the plan.
+    pub is_dry_run: bool,
     /// Restricts the change to one relationship.
     pub only: Option<&'a str>,
     pub note: String,
@@ -112,6 +114,7 @@ impl Plan {
             source: source.files,
             refuse_lease_loss: false,
             origin: origin.into(),
+            will_apply: !proposal.is_dry_run,
         };
 
         // The whole file counts, because `only` copies its global options into links, where they would hide an edit.

@@ -365,6 +365,7 @@ async fn attempt(
         expected_version: query.expected_version.unwrap_or(version),
         copy_of: None,
         printed_from,
+        is_dry_run: query.dry_run,
         only: query.only.as_deref(),
         note: query.note.clone().unwrap_or(note),
     };

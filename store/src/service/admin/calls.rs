@@ -151,7 +151,11 @@ impl Admin for AdminService {
         request: Request<ApplyNetworkRequest>,
     ) -> RpcResult<ApplyNetworkAnswer> {
         if request.get_ref().dry_run {
-            let caller = authorize(&self.replica, &request, &Role::READERS, "dry run")?;
+            let roles: &[Role] = match request.get_ref().will_apply {
+                true => &[Role::Admin],
+                false => &Role::READERS,
+            };
+            let caller = authorize(&self.replica, &request, roles, "dry run")?;
             return self
                 .apply(request.into_inner(), &caller)
                 .await

@@ -219,7 +219,15 @@ impl AdminService {
             note: format!("frontend {} joined", frontend.name()),
             ..Default::default()
         };
-        self.apply(request, &Caller::Authenticated(Arc::new(frontend.clone())))
+        let caller = Caller::Authenticated(Arc::new(frontend.clone()));
+        self.apply(request, &caller).await?;
+
+        // A frontend stays drained when it is retired.
+        let undrain = v1::DrainFrontendRequest {
+            frontend: frontend.name().to_owned(),
+            on: false,
+        };
+        self.drain(&undrain, &super::super::audit::by(&caller))
             .await
             .map(drop)
     }

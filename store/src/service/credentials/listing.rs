@@ -41,7 +41,7 @@ impl CredentialsService {
                 expires_unix_secs: token.expires_unix_secs,
                 renews: false,
                 created_by: token.created_by,
-                survives_rotation: false,
+                survives_rotation: token.api,
             });
         }
 

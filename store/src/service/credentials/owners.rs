@@ -132,6 +132,13 @@ impl CredentialsService {
         known.dedup();
 
         if role.is_empty() {
+            if let Some(node) = self.identity(Role::Viewer.as_str(), name)?.node() {
+                return Err(Status::failed_precondition(format!(
+                    "{name} is a profile of the machine of {0}: remove {0}, or join it again with a token for that \
+                     name, which replaces its profiles",
+                    node.name()
+                )));
+            }
             return match (known.pop(), known.pop()) {
                 (Some(owner), None) => Ok((owner, true)),
                 (Some(one), Some(other)) => Err(Status::failed_precondition(format!(
@@ -188,12 +195,18 @@ impl CredentialsService {
     }
 
     /// Leader only: revokes all credentials of an owner, and returns the tokens.
-    pub(crate) async fn end_access(&self, owner: Owner) -> Result<Vec<v1::TokenInfo>, Status> {
-        // It takes several entries, so it must go on if the caller disconnects.
+    ///
+    /// That takes several entries, so it starts at once, and goes on if the result is dropped.
+    pub(crate) fn end_access(
+        &self,
+        owner: Owner,
+    ) -> impl Future<Output = Result<Vec<v1::TokenInfo>, Status>> + use<> {
         let service = self.clone();
-        tokio::spawn(async move { service.revoke_all(&owner).await })
-            .await
-            .map_err(|error| Status::unavailable(error.to_string()))?
+        let task = tokio::spawn(async move { service.revoke_all(&owner).await });
+        async {
+            task.await
+                .map_err(|error| Status::unavailable(error.to_string()))?
+        }
     }
 
     pub(crate) async fn revoke_removed(self, mut frontends: mpsc::Receiver<RemovedFrontend>) {

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use leasehold_proto::v1;
-use leasehold_proto_grpc::identity::{Role, check_name};
+use leasehold_proto_grpc::identity::{Identity, Role, check_name};
 use leasehold_proto_grpc::services::members_server::Members;
 use leasehold_proto_grpc::tls;
 use leasehold_proto_grpc::unavailable::Unavailable;
@@ -200,8 +200,9 @@ impl MembersService {
             }
         };
 
-        if !dry_run && waits_for.is_empty() {
-            self.end_access(change, &before).await?;
+        if let Some(call) = call.filter(|_| waits_for.is_empty()) {
+            self.end_access(change, &before, call.caller.identity())
+                .await?;
         }
 
         let mut nodes = view::store_nodes(&node.metrics_now(), &node.processes());
@@ -219,7 +220,12 @@ impl MembersService {
     }
 
     /// Revokes the credentials of a machine that has left. A replacement with the same name may use the same certificate.
-    async fn end_access(&self, change: &Change, before: &[MemberMetrics]) -> Result<(), Status> {
+    async fn end_access(
+        &self,
+        change: &Change,
+        before: &[MemberMetrics],
+        caller: Option<&Identity>,
+    ) -> Result<(), Status> {
         let name = match change {
             Change::Remove(name) => name,
             Change::Replace(name, new) if new.name != *name => name,
@@ -239,7 +245,13 @@ impl MembersService {
                 .await
                 .ok();
         }
-        self.credentials.end_access(Owner::Machine(node)).await?;
+
+        // The revocation would close that machine's connection before it has the response.
+        let is_own = caller.and_then(|who| who.machine(true)).as_ref() == Some(&node);
+        let ending = self.credentials.end_access(Owner::Machine(node));
+        if !is_own {
+            ending.await?;
+        }
         Ok(())
     }
 

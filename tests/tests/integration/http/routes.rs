@@ -360,22 +360,31 @@ fn each_role_has_its_documented_routes(site: &Site, api: &Client) {
             };
         let body = if method == "GET" { "" } else { &body };
 
-        let status = |client: &Client| {
+        let status_of = |client: &Client, path: &str| {
             client
-                .open(method, &path, "", body.as_bytes())
+                .open(method, path, "", body.as_bytes())
                 .unwrap()
                 .status
         };
         assert_eq!(
-            status(&Client {
-                token: None,
-                ..api.clone()
-            }),
+            status_of(
+                &Client {
+                    token: None,
+                    ..api.clone()
+                },
+                &path
+            ),
             401,
             "{method} {path}"
         );
         for role in (0..ROLES.len()).rev() {
-            match (operation.allowed[role], status(&clients[role])) {
+            // Every role may preview a change of the network.
+            let is_allowed = operation.allowed[role];
+            let real = path.trim_end_matches("?dry_run=true");
+            match (
+                is_allowed,
+                status_of(&clients[role], if is_allowed { &path } else { real }),
+            ) {
                 (true, 200 | 204 | 404) | (false, 403) => {}
                 (true, 400 | 409) if method != "GET" => {}
                 (_, status) => wrong.push(format!("{method} {path} as {}: {status}", ROLES[role])),

@@ -481,3 +481,19 @@ fn a_credential_does_only_its_job() {
         "requires the role",
     );
 }
+
+#[test]
+fn a_machine_can_remove_itself_and_a_retired_frontend_can_join_again() {
+    let mut site = Site::single();
+    site.join_stores();
+    site.run("nodes remove store-3 -c store-3/admin.toml");
+    site.refuses("status -c store-3/admin.toml", "revoked");
+
+    site.join_frontend("1d");
+    site.run("frontend retire fe-b -c admin.toml");
+    site.kill("fe-b");
+    let token = site.token("--role frontend --name fe-b");
+    site.run(&format!("join {token} --dir fe-b"));
+    site.start("fe-b", &[]);
+    site.wait_serving("fe-b");
+}

@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use clap::Args;
-use leasehold_client::{StoreAccess, refresh};
+use leasehold_client::{AdminError, StoreAccess, refresh};
 use leasehold_common::exit::{ExitKind, Failure};
 use leasehold_common::{output, runtime};
 use leasehold_proto::v1;
@@ -23,7 +23,7 @@ use crate::certs::bundle::Bundle;
 use crate::certs::ca::CertificateAuthority;
 use crate::certs::files::{CA_FILE, CRL_FILE, ISSUED_DIR, file_error, read, replace};
 use crate::certs::online::{install, issued_certificates, store_nodes};
-use crate::commands::access;
+use crate::commands::{access, token};
 use crate::confirm;
 use crate::connection::StoreArguments;
 
@@ -94,6 +94,8 @@ pub(super) fn run(args: &OnlineArgs) -> Result<(), Failure> {
 impl Rotation {
     /// Checks that nobody would be locked out, and asks for confirmation.
     fn prepare(&self, args: &OnlineArgs, files: &TlsFiles) -> Result<(), Failure> {
+        // Fails unless this is an administrator, and the leader runs a release that can do it.
+        runtime()?.block_on(access::list(&self.access, false))?;
         if let Some(node) = self.nodes.iter().find(|node| !node.reachable) {
             return Err(needs_attention(format!(
                 "Nothing was changed, because {} is down and would be locked out. Start, replace or remove it first.",
@@ -114,7 +116,8 @@ impl Rotation {
                 .any(|ca| own.trusted().contains(&ca.ca_subject))
             {
                 return Err(needs_attention(format!(
-                    "Nothing was changed, because the CA in {} is not this cluster's current one. Pass another --dir.",
+                    "Nothing was changed, because the CA in {} is not this cluster's current one. Pass the current one or a new \
+                     directory with --dir.",
                     self.dir.display()
                 )));
             }
@@ -200,7 +203,18 @@ impl Rotation {
 
         let new = ca.newest().ca_subject.clone();
         self.wait_for_all(|process| process.trusted.contains(&new))?;
+        runtime()?.block_on(self.revoke_join_tokens())?;
         Ok(ca.switch_keys()?)
+    }
+
+    /// They name the old CA, so they are about to become useless.
+    async fn revoke_join_tokens(&self) -> Result<(), AdminError> {
+        for info in token::list(&self.access, false).await? {
+            if !info.api {
+                token::revoke(&self.access, &info.id).await?;
+            }
+        }
+        Ok(())
     }
 
     fn reissue(&self) -> Result<(), Failure> {

@@ -20,7 +20,7 @@ pub(crate) enum FrontendAction {
     /// If the configuration has an `[auto]` table, the frontend is added there. Otherwise it becomes the
     /// secondary of every relationship that has none.
     ///
-    /// Make the same change in your network file, or the next `network apply` will undo it.
+    /// Make the same change in your network file, or the next `network apply` will be refused.
     Add {
         /// Frontend name, as in its certificate.
         frontend: String,
@@ -31,7 +31,7 @@ pub(crate) enum FrontendAction {
         #[arg(long)]
         if_missing: bool,
     },
-    /// Drain a frontend and remove it from the network configuration.
+    /// Drain a frontend, remove it from the network configuration and revoke its certificate.
     ///
     /// Waits until the frontend has returned its ranges and reported its leases. You can then stop it. The
     /// command fails unless another frontend is serving each of its links.

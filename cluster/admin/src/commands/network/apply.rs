@@ -70,6 +70,7 @@ pub(super) async fn apply_file(
         expected_version: options.expected_version,
         copy_of,
         printed_from: printed_version(&file),
+        is_dry_run: options.dry_run,
         only: options.only.as_deref(),
         note: options.note.clone().unwrap_or_default(),
     };
@@ -101,6 +102,7 @@ pub(super) async fn roll_back(
         expected_version: options.expected_version,
         copy_of: None,
         printed_from: None,
+        is_dry_run: options.dry_run,
         only: options.only.as_deref(),
         note: options.note.clone().unwrap_or_else(default_note),
     };
