@@ -20,6 +20,7 @@ enum Credential {
     /// The console's cookie.
     Session(String),
     JoinToken(String),
+    ProxyToken(String),
 }
 
 /// A row of the table.
@@ -80,6 +81,12 @@ impl Site {
         Ok(match credential {
             Credential::Token(token) => vec![over_http(https.bearer(token))?],
             Credential::Session(cookie) => vec![over_http(https.header("Cookie", cookie))?],
+            Credential::ProxyToken(token) => {
+                let user = https
+                    .header("X-Forwarded-User", "fay")
+                    .header("X-Forwarded-Groups", "staff");
+                vec![over_http(user.header("Leasehold-Proxy-Token", token))?]
+            }
             Credential::JoinToken(token) => match self.try_run(&format!("join {token} --dir late"))
             {
                 Ok(_) => vec![true],
@@ -197,6 +204,38 @@ impl Site {
         cases(name, all, is_ended)
     }
 
+    /// Turns on sign-on, and gives the user `olga` a certificate from the CA directory.
+    fn add_proxy_and_offline_user(&mut self) -> Vec<Case> {
+        let file = format!("{NODE}/store.toml");
+        let table = "\n[http.proxy]\ntoken_name = 'sso'\nviewer_groups = ['staff']\n";
+        fs::write(self.path(&file), self.read(&file) + table).unwrap();
+        self.restart(NODE);
+
+        self.run("certs issue --dir authority --role admin --name olga --out olga/admin");
+        for (from, to) in [
+            ("olga/admin/admin-olga.pem", "cert.pem"),
+            ("olga/admin/admin-olga.key", "key.pem"),
+            ("authority/ca.pem", "ca.pem"),
+        ] {
+            fs::copy(self.path(from), self.path("olga/admin").join(to)).unwrap();
+        }
+
+        let token = |name: &str| {
+            self.run(&format!(
+                "token create {ROOT} --api --role admin --name {name}"
+            ))
+        };
+        let all = vec![
+            (
+                "offline certificate",
+                Credential::Certificate("olga/admin".into()),
+            ),
+            ("API token", Credential::Token(token("olga"))),
+            ("proxy token", Credential::ProxyToken(token("sso"))),
+        ];
+        cases("olga or sso", all, true)
+    }
+
     /// The credentials on a machine. `dir` is empty for the first one.
     fn add_machine(&self, dir: &str, roles: &[&str], is_ended: bool) -> Vec<Case> {
         let certificate =
@@ -253,7 +292,7 @@ fn ended_access_stays_ended_and_other_access_stays() {
     site.start("store-4", &[]);
     site.wait_until_voter("store-4");
 
-    let mut table = Vec::new();
+    let mut table = site.add_proxy_and_offline_user();
     for (name, is_ended) in [
         ("anna", true),
         ("ben", true),
@@ -302,6 +341,10 @@ fn ended_access_stays_ended_and_other_access_stays() {
     table.extend(cases("erik", newer, false));
 
     site.run(&format!("access revoke {ROOT} anna"));
+    site.run(&format!("access revoke {ROOT} sso"));
+    site.run(&format!(
+        "certs revoke {ROOT} --dir authority --role admin --name olga"
+    ));
     site.run(&format!("certs revoke {ROOT} --role viewer --name ben"));
     site.https(NODE)
         .bearer(&kept)
