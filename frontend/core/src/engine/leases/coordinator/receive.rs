@@ -170,6 +170,7 @@ impl Leases {
         if let Some(secret) = &welcome.reconfigure_secret {
             self.set_secret(secret, Some(welcome.reconfigure_commands), notifications);
         }
+        self.session.awaits_first_secret = welcome.reconfigure_secret.is_none();
 
         if let Some(network) = &welcome.network {
             self.apply_network(now, network, notifications);
@@ -329,7 +330,9 @@ impl Leases {
                     notifications.push(Notification::Draining { on: *on });
                 }
                 StoreEvent::ReconfigureSecret(secret) => {
-                    self.set_secret(secret, None, notifications)
+                    // No Reconfigure request precedes a cluster's first secret.
+                    let is_first = std::mem::take(&mut self.session.awaits_first_secret);
+                    self.set_secret(secret, is_first.then_some(0), notifications);
                 }
                 StoreEvent::Reconfigure(order) => {
                     notifications.push(Notification::Reconfigure(Arc::clone(order)))

@@ -48,6 +48,8 @@ pub(crate) struct Session {
     pub(super) previous: Option<Box<PreviousSession>>,
     /// What earlier processes left on this machine, sent with each Hello until there is a session (R12).
     pub(super) predecessor: Predecessor,
+    /// The cluster had no Reconfigure secret at the last Welcome, and has sent none since.
+    pub(super) awaits_first_secret: bool,
     connection: Connection,
     partners: Partners,
     /// The configured packet delay, send time and clock drift (R4).
@@ -147,6 +149,7 @@ impl Session {
             host: None,
             previous: None,
             predecessor: Predecessor::default(),
+            awaits_first_secret: false,
             is_reverted: false,
             cluster: ClusterId::NONE,
             connection: Connection::default(),

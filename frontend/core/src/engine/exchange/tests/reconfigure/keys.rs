@@ -186,6 +186,40 @@ fn replay_values_increase_across_replies_and_reconfigures() {
 
 // Covers SV-405.
 #[test]
+fn a_cluster_without_a_secret_starts_counting_requests_again() {
+    let mut fx = fixture();
+    for (reconfigure_secret, reconfigure_commands) in
+        [(Some(ReconfigureSecret::new(SECRET)), 9), (None, 0)]
+    {
+        fx.apply(FromStore::Welcome(Welcome {
+            cluster: ClusterId(1),
+            epoch: Epoch::new(0, EPOCH),
+            index: LogIndex(fx.index),
+            resumed: true,
+            applied_sequence: UpdateSeq(0),
+            network: Some(validated(reconfigure_network())),
+            supersedes: Epoch::NONE,
+            draining: false,
+            reconfigure_secret,
+            reconfigure_commands,
+            hosts_follow: false,
+            applied_nonce: 0,
+        }));
+    }
+    fx.event(StoreEvent::ReconfigureSecret(ReconfigureSecret::new(
+        SECRET,
+    )));
+
+    let answer = fx.send(with_reconf_accept(Msg::of(msg::INFORMATION_REQUEST)));
+    let (replay, _) = key_in(&answer.expect("a Reply")).expect("a key");
+    assert!(
+        replay < replay_for_command(0, 1, fx.cluster_now()),
+        "{replay}"
+    );
+}
+
+// Covers SV-405.
+#[test]
 fn replay_value_continues_from_welcome() {
     let network: Arc<Network> = validated(reconfigure_network());
     let mut fx = fixture();
