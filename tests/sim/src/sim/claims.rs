@@ -5,7 +5,7 @@
 
 use super::world::World;
 use leasehold_model::network::Network;
-use leasehold_model::session::{FromStore, RangeRecord, StoreEvent};
+use leasehold_model::session::{FromStore, RangeRecord, SessionBatch, StoreEvent};
 use leasehold_proto::types::{ClusterId, Epoch, LogIndex, PoolId, RangeId, UpdateSeq};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -17,6 +17,8 @@ pub(super) struct Claims {
     /// Returned ranges and the batch that returned them. Events about them are stale until that batch is
     /// acknowledged.
     returned: BTreeMap<RangeId, UpdateSeq>,
+    /// The process has sent its closing batch, which also returns the ranges that it learns of afterwards.
+    has_closed: bool,
     /// The cluster of the process's session.
     cluster: ClusterId,
     /// The process's position in its session's stream.
@@ -44,6 +46,7 @@ impl World {
                 }
                 if !same {
                     front.claims.returned.clear();
+                    front.claims.has_closed = false;
                 }
                 if !same || !welcome.resumed {
                     front.claims.ranges.clear();
@@ -78,11 +81,12 @@ impl World {
     }
 
     /// Records the ranges that a process returns.
-    pub(super) fn record_returned(&mut self, slot: usize, batch: UpdateSeq, returned: &[RangeId]) {
+    pub(super) fn record_returned(&mut self, slot: usize, batch: &SessionBatch) {
         let claims = &mut self.fronts[slot].claims;
-        for range in returned {
+        claims.has_closed |= batch.closing;
+        for range in &batch.returned {
             claims.ranges.remove(range);
-            claims.returned.insert(*range, batch);
+            claims.returned.insert(*range, batch.sequence);
         }
     }
 
@@ -116,7 +120,9 @@ impl World {
             let front = &self.fronts[slot];
             let is_owned =
                 record.owner == front.session && !record.closed && !record.owner.is_none();
-            let is_owned = is_owned && !front.claims.returned.contains_key(&record.range);
+            let is_owned = is_owned
+                && !front.claims.has_closed
+                && !front.claims.returned.contains_key(&record.range);
             let bounds = front
                 .engine
                 .network()

@@ -515,7 +515,7 @@ impl World {
                     .batches
                     .insert((batch.epoch, batch.sequence), Arc::clone(batch));
                 if known.is_none() {
-                    self.record_returned(slot, batch.sequence, &batch.returned);
+                    self.record_returned(slot, batch);
                     self.counts.ranges_returned += if stopping {
                         0
                     } else {
