@@ -118,6 +118,8 @@ pub enum Mechanism {
     WorkingSetKept,
     /// R12: the store refuses an outdated working set.
     WorkingSetVersion,
+    /// R12: a connected frontend outdates its working set periodically, even if the ranges are the same.
+    WorkingSetRefreshed,
     /// R12: a Release overrides a terminated session only if it arrived after the termination.
     ReleaseAfterTermination,
     /// Ordering: a frontend whose machine was reverted gives up its session.

@@ -38,7 +38,7 @@ pub struct FrontendConfig {
     pub lock_file: LockFile,
     /// Whether to keep a journal of unreported updates (R12). It needs the lock.
     pub journal: bool,
-    /// Whether to keep a working set too, which assumes that the disk is never reverted or cloned.
+    /// Whether to keep a working set too, which a very recent copy of the disk could pass for.
     pub working_set: bool,
     /// Keys the hashes that choose addresses (SV-214). Random if `None`; tests set it for reproducibility.
     pub hash_key: Option<[u8; 16]>,

@@ -7,7 +7,7 @@ use leasehold_proto::lease::{LeaseState, LeaseUpdate, UpdateKind};
 use leasehold_proto::sabotage::{Mechanism, switch_off};
 use leasehold_proto::types::{Prefix, UpdateSeq};
 use leasehold_sim::disk::{Disk, DiskHealth};
-use leasehold_sim::pair::{Client, Pair, network};
+use leasehold_sim::pair::{Client, Pair, STEP, network};
 use leasehold_store_core::machine::{Command, RangeStatus, SessionView};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -401,6 +401,70 @@ fn working_set_from_a_reverted_disk_is_refused() {
         restart(&mut pair, A);
         (pair, clients)
     });
+}
+
+// Covers R12.
+#[test]
+fn snapshot_of_an_idle_disk_is_refused_after_ten_seconds_of_contact() {
+    for idle_secs in 5..14 {
+        assert_prevents_duplicates(Mechanism::WorkingSetRefreshed, || {
+            let mut pair = site(16, &[A]);
+            bound_clients(&mut pair, 1);
+            pair.advance(secs(idle_secs));
+            let snapshot = disk(&mut pair, A).durable.clone();
+            pair.advance(secs(10));
+
+            pair.set_store_up(false);
+            let clients = serve(&mut pair, 2, 4);
+            disk(&mut pair, A).durable = snapshot;
+            cut_power(&mut pair, A);
+
+            // The leader's memory may be lost with the same machine.
+            pair.revert(pair.backup());
+            restart(&mut pair, A);
+            pair.advance(secs(3));
+            (pair, clients)
+        });
+    }
+}
+
+// Covers R12.
+#[test]
+fn power_cut_closes_nothing_at_any_step_of_a_refresh() {
+    for health in [DiskHealth::Good, DiskHealth::Slow] {
+        for steps in 0..6 {
+            let mut pair = site(16, &[A]);
+            disk(&mut pair, A).health = health;
+            pair.run_until("a refresh", |pair| pair.disks[A].synced_at().is_some());
+
+            let step = match health {
+                DiskHealth::Slow => Duration::from_millis(1100),
+                _ => STEP,
+            };
+            pair.advance(step * steps);
+            cut_power(&mut pair, A);
+            restart(&mut pair, A);
+
+            assert_eq!(closed_ranges(&pair), 0, "{health:?} after {steps} steps");
+        }
+    }
+}
+
+#[test]
+fn idle_frontend_refreshes_its_working_set_without_more_batches() {
+    let mut pair = site(16, &[A]);
+    pair.advance(secs(10));
+    let before = current_session(&pair).applied_sequence;
+
+    pair.advance(secs(90));
+    assert!(current_session(&pair).applied_sequence.0 - before.0 <= 10);
+
+    // Without the store, a new version would outdate nothing.
+    pair.set_store_up(false);
+    pair.advance(secs(1));
+    let file = disk(&mut pair, A).durable.working_set.clone();
+    pair.advance(secs(30));
+    assert_eq!(disk(&mut pair, A).durable.working_set, file);
 }
 
 // Covers R12.

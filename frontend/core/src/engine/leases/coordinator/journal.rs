@@ -67,7 +67,12 @@ impl Leases {
     }
 
     pub(crate) fn working_set_write(&mut self, now: LocalTime) -> Option<WorkingSetWrite> {
-        self.working_ranges.get_mut().next_write(
+        let working_ranges = self.working_ranges.get_mut();
+        if self.session.is_connected() && self.session.is_in_service() {
+            working_ranges.refresh(now);
+        }
+
+        working_ranges.next_write(
             now,
             self.session.author()?,
             &self.journal.hardware,
@@ -92,6 +97,11 @@ impl Leases {
         if self.journal.is_misleading(&self.session) && self.session.in_flight().next().is_none() {
             return Some(LocalTime::ZERO);
         }
-        self.working_ranges.borrow().batch_at()
+
+        let working_ranges = self.working_ranges.borrow();
+        if working_ranges.is_refresh_synced() {
+            return Some(LocalTime::ZERO);
+        }
+        working_ranges.batch_at()
     }
 }

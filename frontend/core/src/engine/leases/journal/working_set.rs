@@ -4,6 +4,9 @@
 //! A range joins the next version of the set when a lease in it is offered or requested. It may be used once every
 //! earlier version is outdated: either that version is synced or, if the disk is slow, the store has recorded its
 //! number. A range leaves when it is idle and its new leases are reported.
+//!
+//! An unchanged set is rewritten periodically too, so that the store refuses the one on a reverted disk. The store
+//! learns of that version only after the sync, so it still accepts the file after a power cut.
 
 use super::format::{Tag, Tail, push_message};
 use super::hardware::stamp;
@@ -21,6 +24,8 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(2);
 /// Closing a range of a large pool costs nothing, so it stays much longer.
 const IDLE_TIMEOUT_LARGE: Duration = Duration::from_secs(24 * 3600);
 const PRUNE_INTERVAL: Duration = Duration::from_secs(1);
+/// Just under the interval of an idle session's empty batches, so that the batch with the new version replaces one.
+const REFRESH_INTERVAL: Duration = Duration::from_secs(9);
 /// A sync that takes longer is replaced by a commit.
 const SYNC_TIMEOUT: Duration = Duration::from_millis(50);
 /// How long after a range was added messages may start to wait for it.
@@ -89,6 +94,9 @@ pub(in crate::engine::leases) struct WorkingRanges {
     waiting_since: Option<LocalTime>,
     waiting_pools: BTreeSet<PoolId>,
     prune_at: LocalTime,
+    refresh_at: LocalTime,
+    /// The version of the last refresh, until a batch has named it.
+    refreshed: Option<u64>,
 }
 
 impl WorkingRanges {
@@ -190,6 +198,24 @@ impl WorkingRanges {
         }
     }
 
+    /// Requests a new version if one is due, which outdates every copy of the file.
+    pub(in crate::engine::leases) fn refresh(&mut self, now: LocalTime) {
+        // A version that is still being synced must be reported first, or a slow disk would postpone that forever.
+        let is_due = now >= self.refresh_at && self.refreshed.is_none();
+        if !is_due || is_off(Mechanism::WorkingSetRefreshed) {
+            return;
+        }
+
+        self.refresh_at = now + REFRESH_INTERVAL;
+        self.refreshed = Some(self.written + 1);
+        self.is_changed = true;
+    }
+
+    /// Whether a batch is due because the refreshed version is on disk.
+    pub(in crate::engine::leases) fn is_refresh_synced(&self) -> bool {
+        self.refreshed.is_some_and(|version| version <= self.synced)
+    }
+
     /// The next version to write, if the set has changed and the last one is synced. The store has decided all updates
     /// below `decided_before`.
     pub(in crate::engine::leases) fn next_write(
@@ -261,6 +287,10 @@ impl WorkingRanges {
             self.reported = self.needed;
             self.waiting_since = None;
         }
+        if self.is_refresh_synced() {
+            self.refreshed = None;
+        }
+
         self.reported.max(self.synced)
     }
 
