@@ -48,6 +48,8 @@ pub(crate) struct FrontendFile {
     pub(crate) journal: bool,
     /// Whether a synced list of the ranges in use is kept with the journal.
     pub(crate) working_set: bool,
+    /// The ID that `init` or `join` gave this file.
+    pub(crate) installation: Option<String>,
     /// The interfaces to serve. Empty if the frontend only receives unicast from relays.
     pub(crate) interfaces: Vec<FrontendInterface>,
     /// What happens when more messages arrive than can be answered.
@@ -91,6 +93,7 @@ impl FrontendFile {
                 lock_file: self.lock_file.as_deref(),
                 journal: self.journal,
                 working_set: self.working_set,
+                installation: self.installation.as_deref(),
             },
             interface: &self.interfaces,
             overload: self.overload,
@@ -153,6 +156,7 @@ fn read<'d>(mut root: Table<'d>, problems: &'d Problems<'d>) -> Option<FrontendF
     let lock_file = frontend.parsed("lock_file", path);
     let journal = frontend.bool("journal").is_none_or(|journal| journal.value);
     let working_set = frontend.bool("working_set").is_none_or(|set| set.value);
+    let installation = frontend.parsed("installation", name("installation ID"));
     let status_socket = frontend.parsed("status_socket", |text| socket_path(problems.source, text));
     frontend.finish();
 
@@ -209,6 +213,7 @@ fn read<'d>(mut root: Table<'d>, problems: &'d Problems<'d>) -> Option<FrontendF
         lock_file: lock_file.map(|path| path.value),
         journal,
         working_set,
+        installation: installation.map(|id| id.value),
         interfaces,
         overload,
         leasequery,
@@ -351,4 +356,6 @@ struct FrontendTableText<'c> {
     lock_file: Option<&'c Path>,
     journal: bool,
     working_set: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    installation: Option<&'c str>,
 }

@@ -165,3 +165,16 @@ fn a_site_in_its_own_directory_keeps_backups_and_the_journal_there() {
     let frontend = crate::config::FrontendFile::load(&dir.path().join("frontend.toml")).unwrap();
     assert!(frontend.data.unwrap().starts_with(dir.path()));
 }
+
+// Covers R11.
+#[test]
+fn each_run_is_a_new_installation() {
+    let [first, second] = [(); 2].map(|()| {
+        let dir = tempfile::tempdir().unwrap();
+        init(dir.path(), "--prefix 2001:db8:1::/64").unwrap();
+
+        let file = crate::config::FrontendFile::load(&dir.path().join("frontend.toml"));
+        file.unwrap().installation.unwrap()
+    });
+    assert_ne!(first, second);
+}

@@ -89,6 +89,13 @@ impl NodeFiles<'_> {
             text += "data = \"frontend-data\"\n";
         }
 
+        // It only has to differ from the last one on the same machine.
+        text += &format!(
+            "# Tells this frontend's saved state from that of an earlier site. Do not change it.\n\
+             installation = \"{:x}\"\n",
+            Timestamp::now().as_nanosecond()
+        );
+
         for (interface, link) in attached {
             let relays = if relayed == Some(interface.as_str()) {
                 "relays = true\n"

@@ -40,6 +40,8 @@ pub struct FrontendConfig {
     pub journal: bool,
     /// Whether to keep a working set too, which a very recent copy of the disk could pass for.
     pub working_set: bool,
+    /// Identifies the run of `init` or `join` that set up this frontend, so that older files are no evidence (R11).
+    pub installation: Option<String>,
     /// Keys the hashes that choose addresses (SV-214). Random if `None`; tests set it for reproducibility.
     pub hash_key: Option<[u8; 16]>,
     pub overload: Overload,

@@ -16,6 +16,7 @@ use leasehold_model::session::HostProof;
 use leasehold_proto::time::LocalTime;
 use nix::fcntl::Flock;
 
+use super::config::FrontendConfig;
 use super::hardware;
 use super::local_file::{OpenError, open_locked, sync_directory, with_suffix};
 use super::saved_files::SavedFiles;
@@ -55,7 +56,7 @@ impl JournalFiles {
     /// Opens the files whose names start with `base`, and passes their contents to the engine.
     pub(super) fn open(
         base: &Path,
-        has_working_set: bool,
+        config: &FrontendConfig,
         host: HostProof,
         engine: &mut Engine,
         waker: Waker,
@@ -72,7 +73,7 @@ impl JournalFiles {
 
         let mut syncer = None;
         let mut working_set = None;
-        if has_working_set {
+        if config.working_set {
             let path = with_suffix(base, ".working-set");
             let (file, bytes) = open_locked(&path)?;
             syncer = Some(
@@ -99,7 +100,11 @@ impl JournalFiles {
             slow_writes: 0,
             is_failing: false,
             syncer,
-            saved: SavedFiles::open(base, engine),
+            saved: SavedFiles::open(
+                base,
+                config.installation.as_deref().unwrap_or_default(),
+                engine,
+            ),
         })
     }
 

@@ -402,7 +402,7 @@ fn open_journal(
         LockFile::Default => lock_path::default_journal_base(lock_path, &environment),
         _ => lock_path.to_owned(),
     };
-    match JournalFiles::open(&base, config.working_set, lock.proof(), engine, waker) {
+    match JournalFiles::open(&base, config, lock.proof(), engine, waker) {
         Ok(files) => Some(files),
         Err(error) => {
             // Log reference: The frontend keeps no journal, so a crash will close its ranges and may lose leases. Set

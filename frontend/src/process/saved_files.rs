@@ -42,11 +42,15 @@ pub(super) struct SavedFiles {
 }
 
 impl SavedFiles {
-    pub(super) fn open(base: &Path, engine: &mut Engine) -> Result<Self, OpenError> {
+    pub(super) fn open(
+        base: &Path,
+        installation: &str,
+        engine: &mut Engine,
+    ) -> Result<Self, OpenError> {
         let (file, position) = open_locked(&with_suffix(base, POSITION))?;
         let written = file.metadata().and_then(|metadata| metadata.modified());
         let age = written.ok().and_then(|at| at.elapsed().ok());
-        engine.open_position(clock::now(), &position, age);
+        engine.open_position(clock::now(), &position, age, installation);
 
         let (_, network) = open_locked(&with_suffix(base, NETWORK))?;
 

@@ -5,6 +5,7 @@
 //! - [`manager`]: the leader's session manager, which streams events to frontends and tracks their liveness.
 //! - [`lookups`]: when the leader asks an outside system about a client, and what it stores.
 //! - [`election`]: which logs a leader may be elected with.
+//! - [`evidence`]: which frontends can show that data was lost.
 //! - [`recovery`]: what `leasehold recover` restores after data loss.
 //! - [`credentials`]: how revocations survive such a loss.
 
@@ -16,6 +17,7 @@
 
 pub mod credentials;
 pub mod election;
+pub mod evidence;
 pub mod lookups;
 pub mod machine;
 pub mod manager;

@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 use std::time::Instant;
 
 use leasehold_proto::v1;
+use leasehold_store_core::evidence::Context;
 use parking_lot::Mutex;
 use prost::Message;
 
@@ -13,6 +14,8 @@ const BYTES_MAX: usize = 32 << 20;
 
 struct Seen {
     hello: v1::Hello,
+    /// What this node knew about the frontend when it arrived.
+    context: Context,
     /// Its encoded size.
     bytes: usize,
     arrived_at: Instant,
@@ -23,11 +26,12 @@ struct Seen {
 pub(crate) struct Hellos(Mutex<VecDeque<Seen>>);
 
 impl Hellos {
-    pub(super) fn record(&self, hello: &v1::Hello) {
+    pub(super) fn record(&self, hello: &v1::Hello, context: Context) {
         let mut seen = self.0.lock();
         seen.retain(|other| other.hello.frontend != hello.frontend);
         seen.push_front(Seen {
             hello: hello.clone(),
+            context,
             bytes: hello.encoded_len(),
             arrived_at: Instant::now(),
         });
@@ -44,6 +48,8 @@ impl Hellos {
         let seen = self.0.lock();
         let list = seen.iter().map(|one| v1::SeenHello {
             hello: Some(one.hello.clone()),
+            unlisted: one.context.is_unlisted,
+            other_pools: one.context.has_other_pools,
             age_ms: one
                 .arrived_at
                 .elapsed()

@@ -18,6 +18,7 @@ use leasehold_proto::v1;
 use leasehold_proto::v1::frontend_message::Body;
 use leasehold_proto_grpc::identity::{Caller, PeerInfo, Role, require_role};
 use leasehold_proto_grpc::services::frontend_session_server::FrontendSession;
+use leasehold_store_core::evidence::{Verdict, weigh};
 use leasehold_store_core::machine::SessionView;
 use leasehold_store_core::manager::ConnectionId;
 use leasehold_store_raft::{NodeMetrics, RaftNode};
@@ -118,7 +119,7 @@ impl FrontendSession for SessionService {
                     send_refusal(&outbound, &peer, refused(RefusalReason::Protocol, &detail));
                 }
                 Ok(hello) => {
-                    record_witness(&node, &hello);
+                    report_position(&node, &hello);
                     let permit = in_flight.enter(&hello.frontend);
                     let connection = replica.lock().connect(outbound);
                     // This is the only place that sets it.
@@ -144,18 +145,13 @@ impl FrontendSession for SessionService {
 }
 
 /// Reports to Raft how much of this cluster's log a frontend has seen (R11).
-fn record_witness(node: &RaftNode<Replica>, hello: &Hello) {
-    let saved = hello.predecessor.position.map(Into::into);
-    let Some(session) = hello.previous.as_deref().cloned().or(saved) else {
+fn report_position(node: &RaftNode<Replica>, hello: &Hello) {
+    let Some(session) = hello.last_session() else {
         return;
     };
 
     let machine = &node.replica().lock().machine;
-    // After a crash, a young cluster's identity may be only in the log, which is not applied without a leader.
-    let may_be_own = machine.cluster().is_none_or(|(_, incarnation)| {
-        session.epoch.incarnation() == incarnation && session.cluster == machine.cluster_id()
-    });
-    if may_be_own {
+    if weigh(&session, &machine.context_of(&hello.frontend, &session)) == Verdict::Own {
         let open = machine
             .sessions()
             .filter(|other| other.current && !other.closed);
@@ -305,7 +301,10 @@ async fn read_hello(
 
     match ToStore::try_from(&first) {
         Ok(ToStore::Hello(valid)) => {
-            hellos.record(hello);
+            let context = valid
+                .last_session()
+                .map(|session| replica.lock().machine.context_of(&frontend, &session));
+            hellos.record(hello, context.unwrap_or_default());
             Ok(valid)
         }
         Ok(_) => Err(protocol("the first message must be a Hello")),

@@ -40,6 +40,8 @@ pub struct Disk {
     pub marker: Vec<u8>,
     /// The machine that the disk is in.
     pub hardware: Hardware,
+    /// The ID in the node file.
+    pub installation: String,
     host: HostProof,
     /// The version of the working set that is being synced, and since when.
     syncing: Option<(LocalTime, WorkingSetWrite)>,
@@ -59,6 +61,7 @@ impl Disk {
                 system_id: machine.to_string(),
                 adapters: Vec::new(),
             },
+            installation: String::new(),
             host: HostProof {
                 boot_id: [machine; 16],
                 lock_id: [machine; 16],
@@ -86,6 +89,7 @@ impl Disk {
             self.position_at,
             &self.cached.position,
             Some(Duration::ZERO),
+            &self.installation,
         );
     }
 

@@ -14,8 +14,8 @@ use crate::config::secrets::{self, REMOVED};
 
 /// The keys whose values are names, paths or keywords.
 const HARMLESS_KEYS: &str = "address allocator answering auto bootstrap_until buckets ca cert class classes cluster \
-    conflict_resolution crl data domain events folder format frontends identify_by level link links lock_file lookup \
-    lookup_fallback lookup_unknown name pools primary queue_size refresh reserve \
+    conflict_resolution crl data domain events folder format frontends identify_by installation level link links \
+    lock_file lookup lookup_fallback lookup_unknown name pools primary queue_size refresh reserve \
     secondary select_by status_socket store type update zone";
 /// Below these keys, as below [`secrets::KEYS`], a value of any form is removed.
 const OPAQUE_KEYS: [&str; 2] = ["user_name", "vendor_options"];

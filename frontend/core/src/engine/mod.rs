@@ -412,9 +412,16 @@ impl Engine {
         self.leases.open_journal(&host, files);
     }
 
-    /// Reads the position that an earlier process saved `age` ago, by the wall clock (R11).
-    pub fn open_position(&mut self, now: LocalTime, file: &[u8], age: Option<Duration>) {
-        self.leases.open_position(now, file, age);
+    /// Reads the position that an earlier process saved `age` ago, by the wall clock (R11). The pools in a file
+    /// of another `installation` are ignored.
+    pub fn open_position(
+        &mut self,
+        now: LocalTime,
+        file: &[u8],
+        age: Option<Duration>,
+        installation: &str,
+    ) {
+        self.leases.open_position(now, file, age, installation);
     }
 
     /// The new contents of that file, if they are due or this `is_last` before the exit. No Reply waits for the write.

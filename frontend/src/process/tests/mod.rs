@@ -30,6 +30,7 @@ fn config(stores: &[&str]) -> FrontendConfig {
         lock_file: LockFile::None,
         journal: true,
         working_set: true,
+        installation: None,
         hash_key: Some([7; 16]),
         overload: Overload::default(),
     }

@@ -117,6 +117,16 @@ pub struct Hello {
     pub predecessor: Predecessor,
 }
 
+impl Hello {
+    /// The frontend's last session: that of this process, or else the one that an earlier process saved (R11).
+    #[must_use]
+    pub fn last_session(&self) -> Option<PreviousSession> {
+        let saved = || self.predecessor.position.as_deref().cloned();
+        let running = self.previous.as_deref().cloned();
+        running.or_else(|| saved().map(Into::into))
+    }
+}
+
 /// Identifies a machine's boot and the exclusive lock that a frontend process holds until it exits (R6). The same
 /// boot and lock with a higher `generation` prove that the earlier process has terminated.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -12,11 +12,11 @@ use leasehold_proto::v1;
 pub struct Predecessor {
     pub journal: Option<Box<JournalSummary>>,
     pub working_set: Option<Box<WorkingSet>>,
-    pub position: Option<SavedPosition>,
+    pub position: Option<Box<SavedPosition>>,
 }
 
 /// How far a session had come. A store that is behind this has lost data (R11).
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct SavedPosition {
     pub cluster: ClusterId,
     pub epoch: Epoch,
@@ -24,6 +24,11 @@ pub struct SavedPosition {
     pub answered: UpdateSeq,
     /// An upper bound on that cluster's time, or zero. It tells a restore which leases may have expired.
     pub time: ClusterTime,
+    /// 0 if the session had no configuration.
+    pub network_version: u64,
+    /// First and last addresses of spans that cover all pools and reservations of that network.
+    pub spans: Vec<(u128, u128)>,
+    pub leases: u64,
 }
 
 /// The session and process that wrote a file.
@@ -96,6 +101,9 @@ impl From<SavedPosition> for PreviousSession {
             index: saved.index,
             answered: saved.answered,
             time: saved.time,
+            network_version: saved.network_version,
+            spans: saved.spans,
+            leases: saved.leases,
             ..Self::default()
         }
     }
@@ -108,21 +116,37 @@ impl From<&SavedPosition> for v1::SavedPosition {
             epoch: saved.epoch.0,
             log_index: saved.index.0,
             answered_batch: saved.answered.0,
-            frontend: String::new(),
             cluster_time_ms: saved.time.as_millis(),
+            network_version: saved.network_version,
+            spans: saved.spans.iter().copied().map(Into::into).collect(),
+            leases: saved.leases,
+            frontend: String::new(),
+            installation: String::new(),
         }
     }
 }
 
-impl From<&v1::SavedPosition> for SavedPosition {
-    fn from(raw: &v1::SavedPosition) -> Self {
-        Self {
+impl TryFrom<&v1::SavedPosition> for SavedPosition {
+    type Error = ConvertError;
+
+    fn try_from(raw: &v1::SavedPosition) -> Result<Self, ConvertError> {
+        check_len(
+            "number of spans",
+            raw.spans.len(),
+            PreviousSession::LIST_MAX,
+        )?;
+        let spans = raw.spans.iter().map(TryInto::try_into);
+
+        Ok(Self {
             cluster: ClusterId(raw.cluster_id),
             epoch: Epoch(raw.epoch),
             index: LogIndex(raw.log_index),
             answered: UpdateSeq(raw.answered_batch),
             time: ClusterTime::from_millis(raw.cluster_time_ms),
-        }
+            network_version: raw.network_version,
+            spans: spans.collect::<Result<_, _>>()?,
+            leases: raw.leases,
+        })
     }
 }
 

@@ -40,6 +40,13 @@ pub struct PreviousSession {
 impl PreviousSession {
     /// Maximum number of spans, and of frontends.
     pub const LIST_MAX: usize = 1024;
+
+    /// Whether a restarted frontend read this from its saved position, which names no frontends. A running process
+    /// names none only if its network has no pools.
+    #[must_use]
+    pub fn is_from_disk(&self) -> bool {
+        self.frontends.is_empty()
+    }
 }
 
 impl From<&PreviousSession> for v1::PreviousSession {

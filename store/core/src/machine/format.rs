@@ -154,6 +154,8 @@ rules_since! { 7:
     merges_credentials,
     /// A Reconfigure secret of a later generation replaces the stored one.
     replaces_secrets,
+    /// Whether a session of another cluster is evidence of data loss depends on the network's frontends and pools.
+    weighs_evidence,
 }
 
 /// Maximum due leases handled per apply, and maximum leases freed per relationship. While work remains, the leader

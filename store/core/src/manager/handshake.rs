@@ -6,7 +6,7 @@ use super::hosts;
 use super::state::{ManagerOutput, SessionManager};
 use crate::machine::{Command, Machine, SessionOrigin, SessionView};
 use leasehold_model::session::{
-    FromStore, Hello, PreviousSession, RefusalReason, StoreEvent, StreamEntry, ToStore, Welcome,
+    FromStore, Hello, RefusalReason, StoreEvent, StreamEntry, ToStore, Welcome,
 };
 use leasehold_proto::sabotage::{Mechanism, is_off};
 use leasehold_proto::time::LocalTime;
@@ -26,8 +26,7 @@ impl SessionManager {
         machine: &Machine,
     ) {
         let frontend = hello.frontend.clone();
-        let evidence = hello.previous.as_deref().cloned();
-        self.add_connection(now, id, &hello, evidence.as_ref(), machine);
+        self.add_connection(now, id, &hello, machine);
 
         // A rolled-back log soon reaches its old length again, so count only entries that the frontend can have seen.
         let sent = if self.survivors.welcomed.contains(&frontend) {
@@ -35,7 +34,9 @@ impl SessionManager {
         } else {
             self.survivors.inherited
         };
-        let evidence = evidence.or_else(|| saved_session(&hello, machine));
+        let evidence = hello
+            .last_session()
+            .filter(|_| hello.previous.is_some() || !is_off(Mechanism::SavedPosition));
         let origin = evidence.as_ref().map_or(SessionOrigin::Own, |session| {
             machine.origin_of(&frontend, session, sent)
         });
@@ -56,7 +57,13 @@ impl SessionManager {
             self.refuse_after_data_loss(id, machine);
             return;
         }
-        if !self.admits(id, hello.resume_epoch, machine) {
+
+        // Another site's epoch may equal one of this cluster's.
+        let own_epoch = match origin {
+            SessionOrigin::Unrelated => Epoch::NONE,
+            _ => hello.resume_epoch,
+        };
+        if !self.admits(id, own_epoch, machine) {
             self.refuse_unknown_frontend(id, &frontend);
             return;
         }
@@ -69,7 +76,7 @@ impl SessionManager {
             return;
         }
 
-        if origin == SessionOrigin::Replaced {
+        if origin != SessionOrigin::Own {
             let detail = format!(
                 "session {} was opened before the cluster was restored or replaced",
                 hello.resume_epoch
@@ -94,23 +101,23 @@ impl SessionManager {
         }
     }
 
-    /// Tracks a connection from its Hello on. `evidence` is the frontend's last session, if it had one.
+    /// Tracks a connection from its Hello on.
     fn add_connection(
         &mut self,
         now: LocalTime,
         id: ConnectionId,
         hello: &Hello,
-        evidence: Option<&PreviousSession>,
         machine: &Machine,
     ) {
-        let has_handover = evidence.is_some_and(|session| {
+        let previous = hello.previous.as_deref();
+        let has_handover = previous.is_some_and(|session| {
             [session.cluster, session.handover_from]
                 .iter()
                 .any(|id| !id.is_none() && machine.predecessors().contains(id))
         });
         let connection = Connection {
             frontend: hello.frontend.clone(),
-            awaits_survivors: self.survivors.must_precede(evidence, machine),
+            awaits_survivors: self.survivors.must_precede(previous, machine),
             has_handover,
             opening: None,
             stream: None,
@@ -465,14 +472,6 @@ impl SessionManager {
                 .is_some_and(|c| c.frontend == *frontend)
         })
     }
-}
-
-/// The last session of a restarted frontend, according to the position that it saved on disk (R11).
-fn saved_session(hello: &Hello, machine: &Machine) -> Option<PreviousSession> {
-    let saved = hello.predecessor.position?;
-    // A machine may have been moved from another site, so its disk says nothing about other clusters.
-    let is_evidence = saved.cluster == machine.cluster_id() && !is_off(Mechanism::SavedPosition);
-    is_evidence.then(|| saved.into())
 }
 
 /// Whether a session was superseded by one that has stopped cleanly, was declared down, or is past its deadline.

@@ -4,6 +4,7 @@
 //! [`plan_restore`] from what.
 
 mod diagnosis;
+mod hellos;
 mod options;
 mod plan;
 mod refusal;

@@ -82,9 +82,7 @@ fn traces(survey: &Survey, sources: &[Source]) -> Vec<Trace> {
             .filter_map(|record| Some((record.session.clone()?, !source.is_backup)))
     });
     let sessions = survey
-        .frontends()
-        .into_values()
-        .flatten()
+        .last_sessions()
         .map(|session| (session, true))
         .chain(recorded);
     let sessions = sessions.map(|(session, is_first_hand)| Trace {

@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 
 use leasehold_proto::v1;
 
+use super::hellos::last_session;
 use super::options::Options;
+use crate::evidence::Verdict;
 
 /// A frontend without a session retries more often than this.
 const HELLO_AGE_MAX_MS: u64 = 10_000;
@@ -98,7 +100,7 @@ pub struct Survey {
 }
 
 impl Survey {
-    /// Whether a frontend is ahead of the leader, which has yet to record that.
+    /// Whether a frontend shows that the leader lacks data, and the leader has yet to record that.
     pub fn is_detection_pending(&self) -> bool {
         let Some(leader) = self
             .leader()
@@ -107,10 +109,7 @@ impl Survey {
             return false;
         };
 
-        let mut sessions = self.frontends().into_values().flatten();
-        sessions.any(|s| {
-            s.cluster_id == leader.state().cluster_id && s.log_index > leader.state().last_index
-        })
+        self.hellos().any(|hello| leader.is_behind(hello))
     }
 
     /// Whether the running cluster has lost data although no frontend can testify to it, as after a whole machine is
@@ -176,8 +175,23 @@ impl Survey {
                 .all(|node| node.info.election_blocked.is_empty())
     }
 
-    /// The frontends that are trying to connect, with their sessions. A restarted frontend has none.
+    /// The frontends of this site that are trying to connect, with the sessions that they can hand over. A restarted
+    /// frontend has none.
     pub fn frontends(&self) -> BTreeMap<String, Option<v1::PreviousSession>> {
+        self.hellos()
+            .map(|hello| (hello.frontend.clone(), hello.previous.clone()))
+            .collect()
+    }
+
+    /// The last sessions of those frontends, including the ones that restarted frontends have saved.
+    pub(super) fn last_sessions(&self) -> impl Iterator<Item = v1::PreviousSession> {
+        self.hellos()
+            .filter_map(last_session)
+            .map(|session| (&session).into())
+    }
+
+    /// The newest Hello of each frontend of this site, if it is recent.
+    fn hellos(&self) -> impl Iterator<Item = &v1::Hello> {
         let mut seen: Vec<_> = self
             .nodes
             .iter()
@@ -187,10 +201,29 @@ impl Survey {
         // The newest Hello of each frontend comes last, so it is the one that the map keeps.
         seen.retain(|seen| seen.age_ms < HELLO_AGE_MAX_MS);
         seen.sort_by_key(|seen| std::cmp::Reverse(seen.age_ms));
-
-        seen.iter()
+        let newest: BTreeMap<_, _> = seen
+            .into_iter()
             .filter_map(|seen| seen.hello.as_ref())
-            .map(|hello| (hello.frontend.clone(), hello.previous.clone()))
-            .collect()
+            .map(|hello| (&hello.frontend, hello))
+            .collect();
+
+        newest
+            .into_values()
+            .filter(|hello| !self.is_from_other_site(hello))
+    }
+
+    /// Whether the nodes that a frontend has reached, and that have a cluster, all find its session unrelated.
+    fn is_from_other_site(&self, hello: &v1::Hello) -> bool {
+        let Some(session) = last_session(hello) else {
+            return false;
+        };
+
+        let verdicts: Vec<Verdict> = self
+            .nodes
+            .iter()
+            .filter(|node| node.state().cluster_id != 0 && node.hello_of(&hello.frontend).is_some())
+            .map(|node| node.weigh(&hello.frontend, &session))
+            .collect();
+        !verdicts.is_empty() && verdicts.iter().all(|v| *v == Verdict::Unrelated)
     }
 }

@@ -61,7 +61,7 @@ pub fn plan_takeover(
     if !is_membership_settled(node) {
         return Err(NoTakeover::Unsettled(node.info.name.clone()));
     }
-    if let Some(witness) = witness_of_loss(survey, node, sources, options)
+    if let Some(witness) = evidence_of_loss(survey, node, sources, options)
         && heeds_witnesses()
     {
         return Err(NoTakeover::Reverted(witness));
@@ -97,7 +97,7 @@ fn heeds_witnesses() -> bool {
 }
 
 /// Names something that has seen more than `node` has.
-fn witness_of_loss(
+fn evidence_of_loss(
     survey: &Survey,
     node: &Node,
     sources: &[Source],
@@ -130,21 +130,9 @@ fn witness_of_loss(
             return Some(other.info.name.clone());
         }
 
-        for hello in other.info.hellos.iter().flat_map(|seen| &seen.hello) {
-            let running = hello
-                .previous
-                .iter()
-                .map(|session| (session.cluster_id, session.log_index));
-            let saved = hello
-                .saved
-                .iter()
-                .map(|saved| (saved.cluster_id, saved.log_index));
-            if running
-                .chain(saved)
-                .any(|(cluster_id, index)| is_ahead(cluster_id, index))
-            {
-                return Some(hello.frontend.clone());
-            }
+        let mut hellos = other.info.hellos.iter().flat_map(|seen| &seen.hello);
+        if let Some(hello) = hellos.find(|hello| node.is_behind(hello)) {
+            return Some(hello.frontend.clone());
         }
     }
     None

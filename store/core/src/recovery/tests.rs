@@ -37,7 +37,7 @@ fn survey(nodes: &str, cluster: u64, survivors: &[&str]) -> Survey {
             .iter()
             .map(|name| v1::SeenHello {
                 hello: Some(hello(name)),
-                age_ms: 0,
+                ..Default::default()
             })
             .collect();
         if kind == '-' {
@@ -500,6 +500,45 @@ fn working_cluster_is_not_replaced_because_of_another_site() {
     }
 }
 
+// Covers R11.
+#[test]
+fn files_of_a_restarted_frontend_name_the_lost_cluster() {
+    let mut survey = survey("e", 0, &["fe-a"]);
+    let hello = survey.nodes[0].info.hellos[0].hello.as_mut().unwrap();
+    hello.previous = None;
+    hello.saved = Some(Box::new(v1::SavedPosition {
+        cluster_id: LOST,
+        epoch: Epoch::new(4, 1).0,
+        network_version: 3,
+        ..Default::default()
+    }));
+
+    let plan = restore(&survey, &[]);
+    assert_eq!((plan.lost, plan.incarnation), (Some(LOST), 5));
+    assert!(plan.survivors.is_empty());
+
+    let new_cluster = Options {
+        new_cluster: true,
+        ..Options::default()
+    };
+    assert_eq!(
+        plan_restore(&survey, &[], &new_cluster),
+        Err(Refusal::NotNew)
+    );
+}
+
+// Covers R11.
+#[test]
+fn unlisted_frontend_of_another_cluster_is_no_survivor() {
+    for is_unlisted in [false, true] {
+        let mut survey = survey("Le", OTHER, &["fe-x"]);
+        survey.nodes[0].info.hellos[0].unlisted = is_unlisted;
+
+        assert_eq!(survey.frontends().is_empty(), is_unlisted);
+        assert_eq!(survey.is_detection_pending(), !is_unlisted);
+    }
+}
+
 #[test]
 fn one_of_two_voters_takes_over_unless_its_log_may_lack_entries() {
     let settled = |nodes| {
@@ -559,6 +598,8 @@ fn one_of_two_voters_takes_over_unless_its_log_may_lack_entries() {
             saved: Some(Box::new(v1::SavedPosition {
                 cluster_id,
                 log_index,
+                epoch: session().epoch,
+                network_version: 3,
                 ..Default::default()
             })),
             ..Default::default()
@@ -570,6 +611,10 @@ fn one_of_two_voters_takes_over_unless_its_log_may_lack_entries() {
                 ..hello
             });
             assert_eq!(refusal(&survey, &[]), expected);
+
+            survey.nodes[0].info.hellos[0].unlisted = true;
+            let is_refused = refusal(&survey, &[]).is_some();
+            assert_eq!(is_refused, cluster_id == LOST && expected.is_some());
         }
     }
 }

@@ -34,6 +34,21 @@ impl Pair {
         self.set_store_up(true);
     }
 
+    /// Starts the store without its data, so that it bootstraps another cluster. That has no network yet.
+    pub fn bootstrap_again(&mut self) {
+        let bootstrap = Bootstrap {
+            id: ClusterId(self.machine.cluster_id().0 + 100),
+            cluster: "pair".to_owned(),
+            incarnation: 1,
+            server_duid_seed: [8; 16],
+            restored: None,
+        };
+
+        self.revert(OldRows(Machine::default().rows().collect()));
+        self.command(Command::Bootstrap(bootstrap));
+        self.manager.become_leader(self.now, &self.machine);
+    }
+
     /// Destroys the store and restores it from `rows`, which may be empty. A cluster's ID is its incarnation.
     pub fn restore(&mut self, rows: OldRows, mut options: RestoreOptions) {
         self.set_store_up(false);

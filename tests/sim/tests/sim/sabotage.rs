@@ -53,6 +53,7 @@ const EXPIRED_SURVIVOR: Scenario = ("expired survivor", Plan::expired_survivor);
 const RANDOM_RANGES: Scenario = ("random ranges", Plan::random_ranges_restored);
 const SITE_REVERTED: Scenario = ("site reverted", Plan::site_reverted);
 const BEHIND_DISKS: Scenario = ("behind disks", Plan::store_reverted_behind_disks);
+const EMPTY_BEHIND_DISKS: Scenario = ("empty behind disks", Plan::empty_cluster_behind_disks);
 const ONE_OF_THREE: Scenario = ("one of three", Plan::survivor_of_three);
 const SURVIVOR_LEAVING: Scenario = ("survivor leaving", Plan::survivor_was_leaving);
 const SURVIVOR_REVERTED: Scenario = ("survivor reverted", Plan::survivor_reverted);
@@ -81,7 +82,8 @@ const SCENARIOS: [Scenario; 22] = [
     RESERVATION_MOVED,
     SHARED_PORT,
 ];
-const DISASTERS: [Scenario; 13] = [
+const DISASTERS: [Scenario; 14] = [
+    EMPTY_BEHIND_DISKS,
     BEHIND_DISKS,
     ONE_OF_THREE,
     SURVIVOR_LEAVING,
@@ -109,7 +111,7 @@ fn rogue(seed: u64) -> Plan {
 
 /// Each safeguard with its rule and the scenario that tests it. `handover` tests those that need a particular change
 /// of the network.
-const CASES: [(Mechanism, &str, Scenario); 41] = [
+const CASES: [(Mechanism, &str, Scenario); 42] = [
     (Mechanism::ObsoleteRelease, "order", RECONNECTS),
     (Mechanism::HeldForLine, "R2", SUBSCRIBERS),
     (Mechanism::AckOrdering, "order", BACKLOG),
@@ -149,6 +151,7 @@ const CASES: [(Mechanism, &str, Scenario); 41] = [
     (Mechanism::FreshEntropy, "R11", RANDOM_RANGES),
     (Mechanism::RevertedSessions, "R11", SITE_REVERTED),
     (Mechanism::SavedPosition, "R11", BEHIND_DISKS),
+    (Mechanism::SavedPosition, "R11", EMPTY_BEHIND_DISKS),
     (Mechanism::TakeoverOfTwo, "R11", ONE_OF_THREE),
     (Mechanism::TakeoverSettled, "R11", SURVIVOR_LEAVING),
 ];

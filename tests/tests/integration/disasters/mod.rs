@@ -331,6 +331,46 @@ fn rollback_of_all_nodes_is_recovered_right_after_their_start() {
     );
 }
 
+// Covers R11.
+#[test]
+#[ignore = "suite: failures"]
+fn cluster_that_bootstraps_by_accident_is_recovered_after_the_frontends_restart() {
+    let (mut cluster, dir) = start();
+    let mut clients = Clients::new(servers(&cluster));
+    add_clients(&mut cluster, &mut clients);
+
+    for name in FRONTENDS {
+        cluster.kill(name).unwrap();
+    }
+    Disaster::AllLost.damage(&mut cluster).unwrap();
+    for file in STORES.map(|name| cluster.layout().config_file(name)) {
+        let text = fs::read_to_string(&file).unwrap();
+        fs::write(file, text.replace("bootstrap = false\n", "")).unwrap();
+    }
+    cluster.start_all().unwrap();
+    cluster
+        .apply_network(&dir.path().join("network.toml"))
+        .unwrap();
+
+    let is_reported = |cluster: &mut LocalCluster| {
+        Ok((cluster.status().unwrap().data_loss.len() == FRONTENDS.len()).then_some(()))
+    };
+    cluster
+        .wait_until("the reports of data loss", TIMEOUT, is_reported)
+        .unwrap();
+    assert_eq!(
+        cluster.leasehold(&["recover", "--yes"]).unwrap()["action"],
+        "restore"
+    );
+
+    let [small, large] = [SMALL, LARGE].map(|link| clients.arrive(link, GROUP));
+    assert!(clients.run_until(TIMEOUT, |clients| {
+        clients.addresses(&large).iter().all(Option::is_some)
+    }));
+    assert!(clients.addresses(&small).iter().all(Option::is_none));
+    assert_eq!(cluster.status().unwrap().data_loss, []);
+}
+
 #[test]
 #[ignore = "suite: failures"]
 fn overlooked_backup_is_kept_and_can_be_restored_later() {

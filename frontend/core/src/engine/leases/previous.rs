@@ -48,16 +48,6 @@ fn describe_state(
         .relationships
         .iter()
         .flat_map(|r| std::iter::once(&r.primary).chain(&r.secondary));
-    let pools: BTreeSet<_> = network
-        .pools
-        .iter()
-        .map(|pool| (pool.geometry.first_bits(), pool.geometry.last_bits()))
-        .collect();
-    let reserved = table
-        .records()
-        .reservations
-        .in_order()
-        .map(|reserved| (reserved.prefix.bits(), reserved.prefix.last_bits()));
 
     let promises = network
         .pools
@@ -73,7 +63,7 @@ fn describe_state(
             .take(PreviousSession::LIST_MAX)
             .cloned()
             .collect(),
-        spans: [cover(pools.into_iter()), cover(reserved)].concat(),
+        spans: spans(table),
         leases: table.records().len() as u64,
         hosts: fixed.host_count() as u64,
         time: session.cluster_time_at_most(now).unwrap_or_default(),
@@ -87,6 +77,23 @@ fn describe_state(
                 .all(|pool| session.is_autonomous(table.network(), now, pool.id)),
         ..PreviousSession::default()
     }
+}
+
+/// Spans that cover all pools and reservations of the network.
+pub(super) fn spans(table: &LeaseTable) -> Vec<(u128, u128)> {
+    let network = table.network().network();
+    let pools: BTreeSet<_> = network
+        .iter()
+        .flat_map(|network| &network.pools)
+        .map(|pool| (pool.geometry.first_bits(), pool.geometry.last_bits()))
+        .collect();
+    let reserved = table
+        .records()
+        .reservations
+        .in_order()
+        .map(|reserved| (reserved.prefix.bits(), reserved.prefix.last_bits()));
+
+    [cover(pools.into_iter()), cover(reserved)].concat()
 }
 
 /// Reduces sorted spans to at most half of `PreviousSession::LIST_MAX`, in bounded time. The last span is widened to

@@ -103,7 +103,7 @@ impl From<&Hello> for v1::Hello {
             saved: h
                 .predecessor
                 .position
-                .as_ref()
+                .as_deref()
                 .map(|saved| Box::new(saved.into())),
             journal: h
                 .predecessor
@@ -148,7 +148,12 @@ impl TryFrom<&v1::Hello> for Hello {
                 .transpose()?
                 .map(Box::new),
             predecessor: Predecessor {
-                position: h.saved.as_deref().map(Into::into),
+                position: h
+                    .saved
+                    .as_deref()
+                    .map(TryInto::try_into)
+                    .transpose()?
+                    .map(Box::new),
                 journal: h
                     .journal
                     .as_deref()

@@ -1,6 +1,7 @@
 //! Records evidence of data loss, and applies the operator's overrides (R11).
 
 use super::Machine;
+use crate::evidence::{Context, Verdict, weigh};
 use crate::machine::command::Vouch;
 use crate::machine::outcome::{Applied, Outcome, OverrideRefusal};
 use crate::machine::rules::recovery::data_loss::{self, SessionOrigin};
@@ -32,13 +33,27 @@ impl Machine {
         self.cluster.data_loss.holds_pool(pool)
     }
 
+    /// The argument with which [`weigh`] judges a frontend's session for this cluster.
+    #[must_use]
+    pub fn context_of(&self, frontend: &FrontendId, session: &PreviousSession) -> Context {
+        data_loss::context_of(&self.cluster, frontend, session)
+    }
+
     pub(crate) fn origin_of(
         &self,
         frontend: &FrontendId,
         session: &PreviousSession,
         sent: LogIndex,
     ) -> SessionOrigin {
-        data_loss::origin_of(&self.cluster, &self.sessions, frontend, session, sent)
+        let context = self.context_of(frontend, session);
+        data_loss::origin_of(
+            &self.cluster,
+            &self.sessions,
+            frontend,
+            session,
+            context,
+            sent,
+        )
     }
 
     /// A stale leader cannot commit this command, so a session that is still unknown proves data loss.
@@ -49,8 +64,26 @@ impl Machine {
         sent: LogIndex,
         out: &mut Applied,
     ) -> Outcome {
-        let is_rollback = match self.origin_of(frontend, session, sent) {
-            SessionOrigin::Own | SessionOrigin::Replaced => return Outcome::SessionAccountedFor,
+        let mut context = self.context_of(frontend, session);
+        if !self.cluster.format.weighs_evidence() {
+            context = Context {
+                is_predecessor: context.is_predecessor,
+                ..Context::default()
+            };
+        }
+
+        let origin = data_loss::origin_of(
+            &self.cluster,
+            &self.sessions,
+            frontend,
+            session,
+            context,
+            sent,
+        );
+        let is_rollback = match origin {
+            SessionOrigin::Own | SessionOrigin::Replaced | SessionOrigin::Unrelated => {
+                return Outcome::SessionAccountedFor;
+            }
             SessionOrigin::Lost => return Outcome::DataLost,
             SessionOrigin::Unknown { is_rollback } => is_rollback,
         };
@@ -83,6 +116,28 @@ impl Machine {
         }
 
         Outcome::DataLost
+    }
+
+    /// Drops the reports that the first network shows to come from another site. Whether a frontend connected before
+    /// that network or after it then makes no difference.
+    pub(super) fn drop_unrelated_reports(&mut self) {
+        let is_related = |record: &&DataLoss| {
+            let context = self.context_of(&record.frontend, &record.session);
+            record.is_rollback || weigh(&record.session, &context) != Verdict::Unrelated
+        };
+        let related: Vec<DataLoss> = self
+            .data_loss()
+            .iter()
+            .filter(is_related)
+            .cloned()
+            .collect();
+        if related.len() == self.data_loss().len() {
+            return;
+        }
+
+        self.cluster.data_loss.replace(related);
+        self.cluster.touch(RowKey::DataLoss);
+        self.rebuild_timers();
     }
 
     pub(super) fn skip_recovery(&mut self, out: &mut Applied) -> Outcome {

@@ -65,6 +65,10 @@ impl Machine {
 
         versions::save_written(&mut self.cluster, wire);
         versions::save_version(&mut self.cluster, wire, about.clone());
+
+        if current == 0 && self.cluster.format.weighs_evidence() {
+            self.drop_unrelated_reports();
+        }
         Outcome::NetworkApplied { version }
     }
 

@@ -123,6 +123,15 @@ impl DataLossTable {
         self.records.push(record);
     }
 
+    /// Unlike a dismissed record, one that is left out can be reported again.
+    pub(crate) fn replace(&mut self, records: Vec<DataLoss>) {
+        self.held = AddressSpans::default();
+        self.records.clear();
+        for record in records {
+            self.add(record);
+        }
+    }
+
     pub(crate) fn dismiss_all(&mut self) {
         self.held = AddressSpans::default();
         self.dismissed.extend(self.records.drain(..).map(|record| {

@@ -18,6 +18,7 @@ fn foreign() -> PreviousSession {
         cluster: ClusterId(77),
         epoch: Epoch::new(1, 1),
         network_version: 1,
+        frontends: vec![name("fe-a")],
         spans: vec![(World::address(0).bits(), World::address(99).bits())],
         ..PreviousSession::default()
     }
@@ -137,7 +138,7 @@ fn other_pools_keep_working() {
     resume(
         &mut w,
         2,
-        "unlisted",
+        "fe-b",
         &PreviousSession {
             spans: vec![(1, 9)],
             ..foreign()
@@ -146,6 +147,33 @@ fn other_pools_keep_working() {
     assert_eq!(w.machine.data_loss().len(), 1);
     let a = w.open(id(3), "fe-a");
     assert!(is_granted(&mut w, 3, a, 1));
+}
+
+// Covers R11.
+#[test]
+fn frontend_of_another_cluster_counts_only_once_it_is_listed() {
+    for is_network_first in [false, true] {
+        let mut w = World::unconfigured();
+        if !is_network_first {
+            resume(&mut w, 1, "fe-x", &foreign());
+        }
+        w.apply_network(network("fe-a", "fe-b"));
+
+        assert_eq!(
+            resume(&mut w, 2, "fe-x", &foreign()),
+            Some(RefusalReason::Forbidden)
+        );
+        let a = w.open(id(3), "fe-a");
+        assert!(w.machine.data_loss().is_empty() && is_granted(&mut w, 3, a, 1));
+
+        w.apply_network(network("fe-a", "fe-x"));
+        resume(&mut w, 4, "fe-x", &foreign());
+        assert_eq!(w.machine.data_loss().len(), 1);
+
+        // Removing the frontend does not end its clients' leases.
+        w.apply_network(network("fe-a", "fe-b"));
+        assert_eq!(w.machine.data_loss().len(), 1);
+    }
 }
 
 // Covers R11.

@@ -28,21 +28,13 @@ impl Plan {
     /// The same after both frontends have crashed, so that only their disks are ahead of the store.
     #[must_use]
     pub fn store_reverted_behind_disks(seed: u64) -> Self {
-        let mut plan = Self::reassigned(seed, 100, secs(100));
-        plan.journals = true;
-        plan.during(
-            DISASTER_AT,
-            Nanos::MAX,
-            Fault::Disaster(Disaster::StoreReverted),
-        );
-        for frontend in 0..2 {
-            plan.during(
-                DISASTER_AT - secs(1),
-                DISASTER_AT + secs(1),
-                Fault::FrontCrash { frontend },
-            );
-        }
-        plan
+        Self::noticed_by_disks(seed, Disaster::StoreReverted)
+    }
+
+    /// An empty cluster gets the same network after both frontends have crashed.
+    #[must_use]
+    pub fn empty_cluster_behind_disks(seed: u64) -> Self {
+        Self::noticed_by_disks(seed, Disaster::EmptyCluster)
     }
 
     /// A reverted node and lagging ones could elect a leader. The frontends have contacted them, but have since been
@@ -186,6 +178,20 @@ impl Plan {
         plan.during(DISASTER_AT, Nanos::MAX, Fault::Disaster(disaster));
         plan.with_restart(0, DISASTER_AT)
             .with_restart(1, DISASTER_AT + secs(20))
+    }
+
+    fn noticed_by_disks(seed: u64, disaster: Disaster) -> Self {
+        let mut plan = Self::reassigned(seed, 100, secs(100));
+        plan.journals = true;
+        plan.during(DISASTER_AT, Nanos::MAX, Fault::Disaster(disaster));
+        for frontend in 0..2 {
+            plan.during(
+                DISASTER_AT - secs(1),
+                DISASTER_AT + secs(1),
+                Fault::FrontCrash { frontend },
+            );
+        }
+        plan
     }
 
     /// All clients release their leases just after the backup.

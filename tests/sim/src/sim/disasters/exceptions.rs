@@ -52,13 +52,21 @@ impl World {
             .hellos
             .insert(hello.frontend.clone(), hello.previous.as_deref().cloned());
 
-        let saved = hello.predecessor.position;
+        let saved = hello.predecessor.position.as_deref();
         self.disasters
             .saved
-            .extend(saved.map(|saved| (hello.frontend.to_string(), saved)));
+            .insert(hello.frontend.clone(), saved.cloned());
+
         let machine = &self.store.reference;
         let is_disk_ahead = saved.is_some_and(|saved| {
-            saved.cluster == machine.cluster_id() && saved.index > machine.applied()
+            if saved.cluster == machine.cluster_id() {
+                saved.index > machine.applied()
+            } else {
+                // Only an empty cluster has never been restored, and yet is not the first.
+                machine.newest_epoch().incarnation() == 1
+                    && saved.network_version > 0
+                    && machine.is_configured(&hello.frontend)
+            }
         });
 
         if self.store.leader == Some(node) && (self.is_witness(slot) || is_disk_ahead) {

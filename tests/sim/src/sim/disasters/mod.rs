@@ -60,7 +60,7 @@ pub(super) struct Disasters {
     /// What each frontend has reported in its latest Hello since the loss.
     hellos: BTreeMap<FrontendId, Option<PreviousSession>>,
     /// The position that each frontend has last reported from its disk.
-    saved: BTreeMap<String, SavedPosition>,
+    saved: BTreeMap<FrontendId, Option<SavedPosition>>,
     contact: Contact,
     exceptions: Exceptions,
     unreported: Unreported,

@@ -5,7 +5,7 @@ use super::Loss;
 use crate::sim::clock::secs;
 use crate::sim::store::Image;
 use crate::sim::world::{Event, World, trace};
-use leasehold_proto::types::ClusterId;
+use leasehold_proto::types::{ClusterId, FrontendId};
 use leasehold_proto::v1;
 use leasehold_store_core::machine::{Machine, RestoreOptions};
 use leasehold_store_core::recovery::{
@@ -156,7 +156,9 @@ impl World {
         let members: Vec<_> = (1..=self.store.nodes.len() as u64).map(member).collect();
         let hellos = self.disasters.hellos.iter().map(|(frontend, session)| {
             let previous = session.as_ref().map(Into::into);
+            let saved = self.disasters.saved.get(frontend).and_then(Option::as_ref);
             let hello = v1::Hello {
+                saved: saved.map(|saved| Box::new(saved.into())),
                 frontend: frontend.to_string(),
                 previous,
                 knows_hosts: true,
@@ -164,7 +166,7 @@ impl World {
             };
             v1::SeenHello {
                 hello: Some(hello),
-                age_ms: 0,
+                ..Default::default()
             }
         });
 
@@ -242,6 +244,11 @@ fn describe(node: &mut Node, machine: &Machine, raft_id: u64, is_leader: bool) {
         is_leader,
     });
     node.info.predecessors = machine.predecessors().iter().map(|id| id.0).collect();
+    for seen in &mut node.info.hellos {
+        let name = seen.hello.as_ref().map(|hello| hello.frontend.as_str());
+        let frontend = name.and_then(|name| FrontendId::new(name).ok());
+        seen.unlisted = frontend.is_some_and(|frontend| !machine.is_configured(&frontend));
+    }
     node.info.restored_index = machine.restored_index().0;
     node.status = v1::StatusAnswer {
         cluster_id,

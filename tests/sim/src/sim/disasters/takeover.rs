@@ -149,13 +149,6 @@ impl World {
         let info = &mut survey.nodes[0].info;
         info.is_membership_settled = !node.is_changing_members;
         info.state.get_or_insert_default().last_index = node.log_len as u64;
-        for hello in info.hellos.iter_mut().flat_map(|seen| &mut seen.hello) {
-            hello.saved = self
-                .disasters
-                .saved
-                .get(&hello.frontend)
-                .map(|saved| Box::new(saved.into()));
-        }
 
         let options = Options {
             lost: survey.unreachable.keys().cloned().collect(),

@@ -7,6 +7,7 @@ use super::{Image, Pending, manager_settings, node_name};
 use crate::sim::clock::{Nanos, ms};
 use crate::sim::world::{Event, World, trace};
 use leasehold_model::session::ToStore;
+use leasehold_store_core::evidence::{Context, Verdict, weigh};
 use leasehold_store_core::machine::{Command, Machine};
 use leasehold_store_core::manager::{ConnectionId, ManagerOutput, SessionManager, Token};
 use rand::Rng;
@@ -91,12 +92,14 @@ impl World {
 
         if let ToStore::Hello(hello) = &message {
             self.record_hello(node, slot, hello);
-            let session = hello
-                .previous
-                .as_deref()
-                .cloned()
-                .or(hello.predecessor.position.map(Into::into))
-                .filter(|session| session.cluster == self.store.reference.cluster_id());
+            let machine = &self.store.reference;
+            let session = hello.last_session().filter(|session| {
+                let context = Context {
+                    cluster: Some(machine.cluster_id()),
+                    ..machine.context_of(&hello.frontend, session)
+                };
+                weigh(session, &context) == Verdict::Own
+            });
             let reported = &mut self.store.nodes[node].reported;
             *reported = session.map_or(0, |session| session.index.0).max(*reported);
         }

@@ -3,6 +3,7 @@
 //! their requirements.
 
 mod churn;
+mod empty_store;
 mod fixed_leases;
 mod imported;
 mod journal;

@@ -15,16 +15,22 @@ impl Leases {
         }
     }
 
-    pub(crate) fn open_position(&mut self, now: LocalTime, file: &[u8], age: Option<Duration>) {
+    pub(crate) fn open_position(
+        &mut self,
+        now: LocalTime,
+        file: &[u8],
+        age: Option<Duration>,
+        installation: &str,
+    ) {
         self.journal
             .position
-            .open(now, file, age, self.session.frontend());
+            .open(now, file, age, self.session.frontend(), installation);
     }
 
     pub(crate) fn position_write(&mut self, now: LocalTime, is_last: bool) -> Option<Vec<u8>> {
         self.journal
             .position
-            .next_write(now, &self.session, is_last)
+            .next_write(now, &self.session, &self.table, is_last)
     }
 
     pub(crate) fn journal_write(&mut self, now: LocalTime) -> Option<JournalWrite<'_>> {

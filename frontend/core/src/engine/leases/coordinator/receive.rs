@@ -22,7 +22,7 @@ impl Leases {
     pub(crate) fn connected(&mut self, now: LocalTime) {
         self.remember_session(now);
         if self.session.previous.is_none() {
-            self.session.predecessor.position = self.journal.last_position(now);
+            self.session.predecessor.position = self.journal.last_position(now).map(Box::new);
         }
 
         // Updates made after the session was found to have ended must be reported first.

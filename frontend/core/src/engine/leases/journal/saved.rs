@@ -2,7 +2,9 @@
 //! allows it to promise a lease.
 
 use super::format::{self, Tag, Tail, push_message};
+use crate::engine::leases::previous;
 use crate::engine::leases::session::Session;
+use crate::engine::leases::table::LeaseTable;
 use leasehold_model::network::Network;
 use leasehold_model::session::SavedPosition;
 use leasehold_proto::time::{ClusterTime, LocalTime};
@@ -21,6 +23,8 @@ pub(in crate::engine::leases) struct PositionFile {
     position: SavedPosition,
     /// When the position's time was current.
     as_of: LocalTime,
+    /// Identifies the run of `init` or `join` that set up this frontend. Empty for a hand-written node file.
+    installation: String,
 }
 
 impl PositionFile {
@@ -31,13 +35,26 @@ impl PositionFile {
         file: &[u8],
         age: Option<Duration>,
         frontend: &FrontendId,
+        installation: &str,
     ) {
+        installation.clone_into(&mut self.installation);
+
         // Another frontend's position would look like a session that the store has lost.
         let record = decode::<v1::SavedPosition>(Tag::Position, file)
             .filter(|record| record.frontend == frontend.as_str());
-        let Some(record) = record else { return };
+        let Some(mut record) = record else { return };
 
-        self.position = (&record).into();
+        // The machine has been set up again, so the addresses that it served say nothing about its new site.
+        if record.installation != installation {
+            record.network_version = 0;
+            record.spans.clear();
+            record.leases = 0;
+        }
+        let Ok(position) = SavedPosition::try_from(&record) else {
+            return;
+        };
+
+        self.position = position;
         self.position.time = age.map_or(ClusterTime::ZERO, |age| advance(self.position.time, age));
         self.as_of = now;
     }
@@ -45,9 +62,9 @@ impl PositionFile {
     /// What a Hello reports until this process has a session.
     pub(in crate::engine::leases) fn report(&self, now: LocalTime) -> Option<SavedPosition> {
         let time = advance(self.position.time, now.saturating_since(self.as_of));
-        (!self.position.cluster.is_none()).then_some(SavedPosition {
+        (!self.position.cluster.is_none()).then(|| SavedPosition {
             time,
-            ..self.position
+            ..self.position.clone()
         })
     }
 
@@ -55,13 +72,16 @@ impl PositionFile {
         &mut self,
         now: LocalTime,
         session: &Session,
+        table: &LeaseTable,
         is_last: bool,
     ) -> Option<Vec<u8>> {
-        let is_new_session =
-            session.epoch() != self.position.epoch || session.cluster() != self.position.cluster;
+        let network_version = table.network().version();
+        let is_new = session.epoch() != self.position.epoch
+            || session.cluster() != self.position.cluster
+            || network_version != self.position.network_version;
         let is_due = session.events_read() != self.position.index
             && (is_last || now >= self.as_of + INTERVAL);
-        if session.cluster().is_none() || !(is_new_session || is_due) {
+        if session.cluster().is_none() || !(is_new || is_due) {
             return None;
         }
 
@@ -71,11 +91,15 @@ impl PositionFile {
             index: session.events_read(),
             answered: session.last_answered(),
             time: session.cluster_time_at_most(now)?,
+            network_version,
+            spans: previous::spans(table),
+            leases: table.records().len() as u64,
         };
         self.as_of = now;
 
         let record = v1::SavedPosition {
             frontend: session.frontend().to_string(),
+            installation: self.installation.clone(),
             ..(&self.position).into()
         };
         Some(encode(Tag::Position, &record))

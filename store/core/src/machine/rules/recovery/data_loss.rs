@@ -1,11 +1,13 @@
 //! R11: detects data loss from the sessions that frontends report, and takes back what was granted before that.
 
+use crate::evidence::{Context, Verdict, weigh};
 use crate::machine::outcome::Applied;
 use crate::machine::rules::ranges::ownership::emit_range;
 use crate::machine::tables::{
     Cluster, PoolTable, RangeState, RangeTable, RangeUse, ReservationTable, SessionTable,
 };
 use leasehold_model::host::Access;
+use leasehold_model::pool::Pool;
 use leasehold_model::session::{PreviousSession, RangeRecord};
 use leasehold_proto::sabotage::{Mechanism, is_off};
 use leasehold_proto::types::{Epoch, FrontendId, LogIndex};
@@ -17,10 +19,36 @@ pub(crate) enum SessionOrigin {
     Own,
     /// A cluster that this one replaces. The frontend must open a new session.
     Replaced,
+    /// A cluster of another site.
+    Unrelated,
     /// A state that this node does not have: either data was lost, or this node is a stale leader.
     Unknown { is_rollback: bool },
     /// The session is already recorded as evidence of data loss.
     Lost,
+}
+
+/// What this cluster knows that bears on a frontend's session.
+pub(crate) fn context_of(
+    cluster: &Cluster,
+    frontend: &FrontendId,
+    reported: &PreviousSession,
+) -> Context {
+    let pools = cluster.network.as_ref().map_or(&[][..], |n| &n.pools[..]);
+    let overlaps = |pool: &Pool| {
+        let mut spans = reported.spans.iter();
+        spans.any(|(first, last)| {
+            *first <= pool.geometry.last_bits() && pool.geometry.first_bits() <= *last
+        })
+    };
+
+    let identity = cluster.identity.as_ref();
+    Context {
+        cluster: identity.map(|_| cluster.id()),
+        incarnation: identity.map_or(0, |identity| identity.incarnation.into()),
+        is_predecessor: cluster.is_predecessor(reported.cluster),
+        is_unlisted: !cluster.is_configured(frontend),
+        has_other_pools: !pools.is_empty() && !pools.iter().any(overlaps),
+    }
 }
 
 /// `sent` is the highest log index that this cluster can have sent to the frontend.
@@ -29,6 +57,7 @@ pub(crate) fn origin_of(
     sessions: &SessionTable,
     frontend: &FrontendId,
     reported: &PreviousSession,
+    context: Context,
     sent: LogIndex,
 ) -> SessionOrigin {
     if cluster.data_loss.contains(frontend, reported) {
@@ -50,30 +79,39 @@ pub(crate) fn origin_of(
     // A cluster that was bootstrapped by mistake has no session of a frontend that kept running.
     let has_served_here = sessions.current(frontend).is_some();
 
-    if reported.cluster.is_none() {
+    // A leader has applied its whole log, so its cluster's ID is not in doubt.
+    let context = Context {
+        cluster: Some(cluster.id()),
+        ..context
+    };
+
+    match weigh(reported, &context) {
         // A report in an old entry may name no cluster.
-        if reported.epoch.incarnation() < incarnation {
-            SessionOrigin::Replaced
-        } else if is_ahead {
-            unknown(has_served_here)
-        } else {
-            SessionOrigin::Own
+        Verdict::Own if reported.cluster.is_none() => {
+            if reported.epoch.incarnation() < incarnation {
+                SessionOrigin::Replaced
+            } else if is_ahead {
+                unknown(has_served_here)
+            } else {
+                SessionOrigin::Own
+            }
         }
-    } else if reported.cluster == cluster.id() {
-        // After a rollback, the log grows again and epochs are reused, but the session's record stays behind.
-        let differs = known
-            .is_some_and(|s| s.frontend != *frontend || s.applied_sequence < reported.answered);
-        if is_ahead || differs {
-            unknown(true)
-        } else {
-            SessionOrigin::Own
+        Verdict::Own => {
+            // After a rollback, the log grows again and epochs are reused, but the session's record stays behind.
+            let differs = known
+                .is_some_and(|s| s.frontend != *frontend || s.applied_sequence < reported.answered);
+            if is_ahead || differs {
+                unknown(true)
+            } else {
+                SessionOrigin::Own
+            }
         }
-    } else if cluster.is_predecessor(reported.cluster) || reported.network_version == 0 {
-        // A cluster without a network configuration had nothing to lose.
-        SessionOrigin::Replaced
-    } else {
         // This state may be from before the restore that created the frontend's cluster.
-        unknown(has_served_here && reported.epoch.incarnation() > incarnation)
+        Verdict::OtherCluster => {
+            unknown(has_served_here && reported.epoch.incarnation() > incarnation)
+        }
+        Verdict::Settled => SessionOrigin::Replaced,
+        Verdict::Unrelated => SessionOrigin::Unrelated,
     }
 }
 
