@@ -41,13 +41,16 @@ pub(crate) fn context_of(
         })
     };
 
+    // A reverted store may have lost the version that has the frontend and its pools.
+    let is_network_current = !cluster.data_loss.is_rolled_back();
+
     let identity = cluster.identity.as_ref();
     Context {
         cluster: identity.map(|_| cluster.id()),
         incarnation: identity.map_or(0, |identity| identity.incarnation.into()),
         is_predecessor: cluster.is_predecessor(reported.cluster),
-        is_unlisted: !cluster.is_configured(frontend),
-        has_other_pools: !pools.is_empty() && !pools.iter().any(overlaps),
+        is_unlisted: is_network_current && !cluster.is_configured(frontend),
+        has_other_pools: is_network_current && !pools.is_empty() && !pools.iter().any(overlaps),
     }
 }
 
