@@ -133,6 +133,9 @@ fn explanation(client: &v1::UnservedClient, view: &ClientView, lacks: &str) -> S
         Reason::ReservationUnavailable => format!(
             "the reservation of host `{subject}` is in use, has not started or does not fit this link"
         ),
+        Reason::ReservationUnconfirmed => {
+            format!("the reservation of host `{subject}` is unconfirmed after a restore")
+        }
         Reason::ClassDrops => format!("the client is dropped by class `{subject}`"),
         Reason::ClassRequired => {
             format!("the client is in none of the classes that link `{link}` serves")
@@ -187,7 +190,10 @@ const fn advice(reason: Reason) -> &'static str {
             "make the client retry, unless `leasehold pools` shows that space is withheld, or on hold after a restore"
         }
         Reason::ReservationUnavailable => {
-            "run `leasehold find` with the host's name to see who has the lease"
+            "see `leasehold hosts --waiting`, or run `leasehold find` with the host's name to see who has the lease"
+        }
+        Reason::ReservationUnconfirmed => {
+            "see `leasehold hosts --waiting` for the override that confirms it, usually `leasehold recover --same-network`"
         }
         Reason::ClassDrops => {
             "to serve the client, take it out of the class, or remove the class's `drop`"

@@ -415,13 +415,12 @@ fn importing_the_hosts_that_a_release_exported_changes_nothing() {
     }
 }
 
-/// Two reservations of the released site name a port that no client has claimed. One may have done
-/// so since the backup, so they wait (R11).
+/// A restored reservation is unconfirmed, so a host with an address or a prefix waits (R11).
 fn hosts_after_restore(version: &Path) -> Value {
     let mut hosts = expected(version, "hosts")["hosts"].take();
     for host in hosts.as_array_mut().unwrap() {
-        let is_unclaimed = host["name"] == "dave" || host["name"] == "flat-8";
-        if is_unclaimed && host["state"] == "in_effect" {
+        let is_set = |key: &str| host[key].as_array().is_some_and(|list| !list.is_empty());
+        if is_set("addresses") || is_set("prefixes") {
             host["state"] = "waiting".into();
         }
     }

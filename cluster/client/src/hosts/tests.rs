@@ -216,6 +216,7 @@ fn wait_estimate_ignores_connected_frontends() {
             who: "fe-a".into(),
             heard: is_up,
             at_most_ms,
+            ..Default::default()
         }];
         waits::line(&v1::WaitInfo {
             host: "h".into(),

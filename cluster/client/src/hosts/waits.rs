@@ -40,7 +40,12 @@ pub fn line(wait: &v1::WaitInfo) -> String {
         host if is_answer_name(host) => (format!("{reserved} from a lookup"), "will take effect"),
         host => (format!("{reserved} for {host}"), "will take effect"),
     };
-    let when = match longest(wait.obstacles.iter().filter(|obstacle| !obstacle.heard)) {
+    let at_most_ms = longest(wait.obstacles.iter().filter(|obstacle| !obstacle.heard));
+    if let Some(obstacle) = wait.obstacles.iter().find(|o| o.kind == "unconfirmed") {
+        return unconfirmed_line(&subject, obstacle, at_most_ms);
+    }
+
+    let when = match at_most_ms {
         Some(0) => "shortly".to_owned(),
         Some(ms) => format!("within {}", format_millis(ms)),
         None => "only after `leasehold frontend declare-down` or `leasehold lease free`".to_owned(),
@@ -92,6 +97,29 @@ pub fn line(wait: &v1::WaitInfo) -> String {
         );
     }
     line
+}
+
+fn unconfirmed_line(subject: &str, obstacle: &v1::ObstacleInfo, at_most_ms: Option<u64>) -> String {
+    let v1::ObstacleInfo {
+        who,
+        recover_option,
+        ..
+    } = obstacle;
+
+    let mut line = format!("{subject} is unconfirmed after the restore, so it is not offered");
+    if let Some(ms) = at_most_ms {
+        line += &format!(" for up to {}", format_millis(ms));
+    }
+    if !who.is_empty() {
+        line += &format!(", unless client {who} renews it");
+    }
+
+    let condition = if recover_option == "--same-network" {
+        "If the network and the reservations have not changed since the data was saved"
+    } else {
+        "If serving the host outweighs the risk of duplicate assignments"
+    };
+    format!("{line}. {condition}, run `leasehold recover {recover_option}`")
 }
 
 fn describe(obstacle: &v1::ObstacleInfo) -> String {

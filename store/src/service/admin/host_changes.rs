@@ -251,7 +251,8 @@ impl AdminService {
             .machine
             .waiting_reservations_above(None)
             .next()
-            .is_some();
+            .is_some()
+            || replica.machine.unconfirmed().1 > 0;
         let mut waiting = BTreeSet::new();
         let mut changed = Vec::new();
         for ((name, old), result) in names.iter().zip(&before).zip(&results) {

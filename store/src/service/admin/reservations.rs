@@ -32,12 +32,13 @@ pub(super) fn waits(
     let mut next = None;
     if among.is_empty() {
         let after = request.after.as_ref().map(prefix).transpose()?;
-        among.extend(
-            machine
-                .waiting_reservations_above(after)
-                .take(HOSTS_PER_COMMAND)
-                .map(|r| r.prefix),
-        );
+        let waiting = machine.waiting_reservations_above(after);
+        among = machine.unconfirmed_reservations_above(after, HOSTS_PER_COMMAND);
+        among.extend(waiting.take(HOSTS_PER_COMMAND).map(|r| r.prefix));
+
+        among.sort_unstable();
+        among.dedup();
+        among.truncate(HOSTS_PER_COMMAND);
         next = among.get(HOSTS_PER_COMMAND - 1).map(|last| (*last).into());
     }
 
@@ -48,8 +49,11 @@ pub(super) fn waits(
     Ok(v1::ListReservationWaitsAnswer { waits, next })
 }
 
-/// Whether a host has to wait for a reservation. One that already has the address does not.
+/// Whether a host has to wait for a reservation. One that already has the address does not, unless it is unconfirmed.
 pub(super) fn is_pending(machine: &Machine, prefix: Prefix) -> bool {
+    if machine.reservation(prefix).is_some_and(is_unconfirmed) {
+        return true;
+    }
     if !machine.is_reservation_waiting(prefix) {
         return false;
     }
@@ -58,6 +62,11 @@ pub(super) fn is_pending(machine: &Machine, prefix: Prefix) -> bool {
         .reservation(prefix)
         .and_then(|reservation| holder(machine, reservation));
     !holder.is_some_and(|holder| holder.is_host) || machine.contender_for(prefix).is_some()
+}
+
+/// R11: frontends do not offer such a reservation to its host.
+fn is_unconfirmed(reservation: &Reservation) -> bool {
+    reservation.host.is_some() && !reservation.confirmation.is_confirmed()
 }
 
 /// The only client that may be served while a reservation waits.
@@ -144,17 +153,25 @@ fn wait_info(replica: &Replica, reservation: &Reservation) -> v1::WaitInfo {
                 !is_terminated && replica.manager.is_connected(frontend),
             ),
         };
-        let at_most_ms = (until < ClusterTime::NEVER)
-            .then(|| until.as_millis().saturating_sub(replica.time().as_millis()));
         v1::ObstacleInfo {
             kind: kind.to_owned(),
             who,
             heard,
-            at_most_ms,
+            at_most_ms: millis_until(replica, until),
+            recover_option: String::new(),
         }
     };
 
-    let owner = holder(&replica.machine, reservation);
+    let unconfirmed = unconfirmed_info(replica, reservation);
+    let owner = holder(&replica.machine, reservation).filter(|_| unconfirmed.is_none());
+
+    let obstacles = obstacles.into_iter().map(info);
+    let mut obstacles: Vec<_> = obstacles
+        .take(OBSTACLES_MAX - usize::from(unconfirmed.is_some()))
+        .chain(unconfirmed)
+        .collect();
+    obstacles.sort_by_key(|obstacle| Reverse(obstacle.at_most_ms.unwrap_or(u64::MAX)));
+
     let contender = replica.machine.contender_for(reservation.prefix);
     v1::WaitInfo {
         prefix: Some(reservation.prefix.into()),
@@ -166,12 +183,44 @@ fn wait_info(replica: &Replica, reservation: &Reservation) -> v1::WaitInfo {
         contender_duid: contender
             .map(|duid| duid.as_bytes().to_vec())
             .unwrap_or_default(),
-        obstacles: obstacles
-            .into_iter()
-            .take(OBSTACLES_MAX)
-            .map(info)
-            .collect(),
+        obstacles,
     }
+}
+
+fn unconfirmed_info(replica: &Replica, reservation: &Reservation) -> Option<v1::ObstacleInfo> {
+    if !is_unconfirmed(reservation) {
+        return None;
+    }
+
+    let machine = &replica.machine;
+    let prefix = reservation.prefix;
+    let pool = machine
+        .network()
+        .and_then(|network| network.pool_of(prefix));
+    let recover_option = match pool {
+        _ if machine.same_network_confirms(prefix) => "--same-network".to_owned(),
+        Some(pool) => format!("--open-pool {}", pool.name),
+        None => "--without-waiting".to_owned(),
+    };
+
+    let renewable = reservation
+        .lease
+        .as_ref()
+        .filter(|_| reservation.confirmation.awaits_renewal());
+    Some(v1::ObstacleInfo {
+        kind: "unconfirmed".to_owned(),
+        who: renewable
+            .map(|lease| lease.binding.duid.to_string())
+            .unwrap_or_default(),
+        heard: false,
+        at_most_ms: millis_until(replica, machine.unconfirmed_until(prefix)),
+        recover_option,
+    })
+}
+
+fn millis_until(replica: &Replica, until: ClusterTime) -> Option<u64> {
+    (until < ClusterTime::NEVER)
+        .then(|| until.as_millis().saturating_sub(replica.time().as_millis()))
 }
 
 #[derive(Default)]

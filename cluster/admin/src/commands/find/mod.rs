@@ -6,6 +6,7 @@ use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
 use leasehold_client::StoreAccess;
 use leasehold_client::find::SearchResults;
+use leasehold_client::model::{HostReservation, HostState};
 use leasehold_common::exit::Failure;
 use leasehold_common::output;
 use leasehold_common::table::{or_dash, table, text};
@@ -126,7 +127,7 @@ fn format_sections(answer: &v1::SearchAnswer, results: &SearchResults) -> String
         (
             "Host reservations",
             results.hosts.len(),
-            hosts::format_hosts(&results.hosts),
+            format_hosts(&results.hosts),
         ),
         (
             "Lease history",
@@ -145,6 +146,17 @@ fn format_sections(answer: &v1::SearchAnswer, results: &SearchResults) -> String
         .map(|(title, _, rows)| format!("{title}:\n{rows}"))
         .collect::<Vec<_>>()
         .join("\n\n")
+}
+
+fn format_hosts(found: &[HostReservation]) -> String {
+    let mut rows = hosts::format_hosts(found);
+    if found
+        .iter()
+        .any(|host| host.state == Some(HostState::Waiting))
+    {
+        rows += "\n\n`leasehold hosts --waiting` shows why a reservation waits, and what to do.";
+    }
+    rows
 }
 
 fn format_leases(leases: &[(&v1::LeaseInfo, &v1::SearchResult)]) -> String {

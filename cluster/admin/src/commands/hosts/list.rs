@@ -38,7 +38,7 @@ pub(super) struct Filter {
     /// Show only reservations from these sources, separated by commas.
     #[arg(long, value_delimiter = ',', value_parser = v1::HostInfo::SOURCES)]
     source: Vec<String>,
-    /// Show only reservations that are waiting to take effect or to end.
+    /// Show only reservations that are waiting to take effect or to end, or are unconfirmed after a restore.
     #[arg(long)]
     waiting: bool,
     /// List at most N reservations and N pending changes [default: no limit].

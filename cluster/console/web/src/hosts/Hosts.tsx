@@ -17,7 +17,8 @@ import { ImportButton } from "./Import";
 const STATES = {
   waiting: {
     tone: "warn",
-    title: "Another client or frontend may still use an address. See leasehold hosts --waiting.",
+    title:
+      "An address may still be in use, or is unconfirmed after a restore. For the remedy, see leasehold hosts --waiting.",
   },
   in_effect: { tone: "", title: "Applies to the client's next message." },
   in_use: { tone: "good", title: "The client has a lease of a reserved address or prefix." },

@@ -12,6 +12,7 @@ use crate::machine::rules::leases::adoption::{self, Promiser};
 use crate::machine::rules::membership;
 use crate::machine::rules::names::{self, NameJob};
 use crate::machine::rules::network::{rebalance, versions};
+use crate::machine::rules::recovery::unconfirmed;
 use crate::machine::tables::{Conflict, Counters, NameCounts, RangeUse, WaitEnd, ZoneQueues};
 use leasehold_model::host::{Host, HostKey, Reservation};
 use leasehold_model::lookup::AnswerKeys;
@@ -425,6 +426,31 @@ impl Machine {
             self.leases.unconfirmed_active(),
             self.reservations.unconfirmed().len() as u64,
         )
+    }
+
+    /// The first `limit` unconfirmed reservations after `after`, in order.
+    #[must_use]
+    pub fn unconfirmed_reservations_above(
+        &self,
+        after: Option<Prefix>,
+        limit: usize,
+    ) -> Vec<Prefix> {
+        self.reservations.unconfirmed_above(after, limit)
+    }
+
+    /// When the wait after a restore confirms the reservation of this address or prefix.
+    #[must_use]
+    pub fn unconfirmed_until(&self, prefix: Prefix) -> ClusterTime {
+        self.cluster
+            .old_promises_end((prefix.bits(), prefix.last_bits()))
+    }
+
+    /// Whether an operator can confirm this reservation by asserting that no host has changed.
+    #[must_use]
+    pub fn same_network_confirms(&self, prefix: Prefix) -> bool {
+        self.reservations
+            .get(&prefix)
+            .is_some_and(unconfirmed::same_network_confirms)
     }
 
     /// The number of the latest event; 0 if there is none.

@@ -362,6 +362,24 @@ impl ReservationTable {
             .filter_map(|prefix| self.shared(*prefix))
     }
 
+    pub(crate) fn unconfirmed_above(&self, after: Option<Prefix>, limit: usize) -> Vec<Prefix> {
+        use Confirmation::{Disputed, HandedOver, Outdated, Restored};
+
+        // The index is ordered by doubt first, so each doubt has its own run.
+        let mut found = Vec::new();
+        for doubt in [HandedOver, Restored, Outdated, Disputed] {
+            // No reservation contains the unspecified address.
+            let from = Bound::Excluded((doubt, after.unwrap_or(Prefix::address(0))));
+            let rest = self.unconfirmed.range((from, Bound::Unbounded));
+            let run = rest.take_while(|(other, _)| *other == doubt);
+            found.extend(run.take(limit).map(|(_, prefix)| *prefix));
+        }
+
+        found.sort_unstable();
+        found.truncate(limit);
+        found
+    }
+
     pub(crate) fn is_waiting(&self, prefix: Prefix) -> bool {
         self.waiting.contains(&prefix)
     }

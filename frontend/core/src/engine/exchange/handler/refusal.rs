@@ -13,6 +13,7 @@ use crate::engine::exchange::unserved::Origin;
 use crate::engine::leases::NoLease;
 use crate::engine::packet::Packet;
 use crate::engine::relays::{self, RelayRefusal};
+use leasehold_model::host::{Access, Host};
 use leasehold_model::network::Link;
 use leasehold_proto::v1::UnservedReason as Reason;
 use std::fmt::Write as _;
@@ -35,6 +36,36 @@ impl<'e> Handler<'e> {
         } else {
             refusal.set(Reason::ClassRequired, "", "");
         }
+    }
+
+    /// Notes that a host's message is discarded because its reservation waits, and no pool can serve it instead.
+    #[cold]
+    pub(super) fn note_host_discard(
+        &mut self,
+        host: &Host,
+        message: &ClientMessage<'_>,
+        discard: Discard,
+    ) {
+        let reason = message
+            .ias
+            .iter()
+            .find_map(|ia| self.reservation_wait(host, ia.kind));
+        if let Some(reason) = reason.filter(|_| is_for_lack_of_lease(discard)) {
+            self.exchange.unserved.current.set(reason, &host.name, "");
+        }
+    }
+
+    /// Why no client gets one of the host's reservations of this kind.
+    fn reservation_wait(&self, host: &Host, kind: IaKind) -> Option<Reason> {
+        let mut own = host.fixed.iter().filter(|prefix| prefix.kind() == kind);
+        own.find_map(|prefix| {
+            let reservation = self.leases.records().reservation(*prefix)?;
+            if reservation.confirmation.is_confirmed() {
+                (reservation.access == Access::Nobody).then_some(Reason::ReservationUnavailable)
+            } else {
+                Some(Reason::ReservationUnconfirmed)
+            }
+        })
     }
 
     /// Records a client whose message has no response, unless that is normal.
@@ -93,7 +124,7 @@ impl<'e> Handler<'e> {
                 | Discard::LookupRefused
                 | Discard::LookupFailed
                 | Discard::LookupPending
-        );
+        ) || is_for_lack_of_lease(discard);
         if refusal.reason == Reason::Unspecified || !may_have_details {
             refusal.set(reason, "", "");
         }
@@ -171,7 +202,15 @@ impl<'e> Handler<'e> {
         let mut lacks_address = false;
         let mut lacks_prefix = false;
         for ia in plan.ias.iter().filter(|ia| !ia.has_live()) {
-            let reason = reason_for_ia(cx, ia);
+            // The pools are only a host's fallback, so a reservation that waits is the cause.
+            let reason = match reason_for_ia(cx, ia) {
+                reason @ (Reason::LeaseLimit | Reason::NotOnLink) => reason,
+                reason => cx
+                    .host
+                    .and_then(|host| self.reservation_wait(host, ia.kind))
+                    .unwrap_or(reason),
+            };
+
             // Most routers ask for an address and a prefix, although many links offer only one of them.
             if partly_served && matches!(reason, Reason::NoPool | Reason::LeaseNotRenewed) {
                 continue;
@@ -198,8 +237,10 @@ impl<'e> Handler<'e> {
         refusal.partly_served = partly_served;
         if reason == Reason::LeaseLimit {
             self.note_limit(cx, plan);
-        } else if reason == Reason::ReservationUnavailable
-            && let Some(host) = cx.host
+        } else if matches!(
+            reason,
+            Reason::ReservationUnavailable | Reason::ReservationUnconfirmed
+        ) && let Some(host) = cx.host
         {
             refusal.subject.push_str(&host.name);
         }
@@ -260,6 +301,13 @@ fn reason_for_ia(cx: &Context<'_, '_>, ia: &IaAnswer) -> Reason {
         None if ia.status.is_some_and(|own| own.code == status::NOT_ON_LINK) => Reason::NotOnLink,
         None => Reason::LeaseNotRenewed,
     }
+}
+
+fn is_for_lack_of_lease(discard: Discard) -> bool {
+    matches!(
+        discard,
+        Discard::RangesDry | Discard::RangePending | Discard::UnrecordedLease
+    )
 }
 
 fn asks_for_leases(message: &ClientMessage<'_>) -> bool {

@@ -160,6 +160,9 @@ impl<'e> Handler<'e> {
             Err(reason) => Err(reason),
         };
 
+        if let (Err(discard), Some(host)) = (outcome, &profile.host) {
+            self.note_host_discard(host, message, discard);
+        }
         self.record_attempt(identity.hash, message, trigger, outcome);
         outcome
     }

@@ -48,6 +48,11 @@ fn changes_only_with_host(record: &ReservationRecord) -> bool {
     !record.is_port() && record.wait.is_none()
 }
 
+/// Whether the assertion that no host has changed confirms an unconfirmed reservation.
+pub(crate) fn same_network_confirms(record: &ReservationRecord) -> bool {
+    record.shared.confirmation != Confirmation::Disputed && changes_only_with_host(record)
+}
+
 /// Whether a restore leaves records unconfirmed.
 fn needs_confirmations(cluster: &Cluster) -> bool {
     cluster.format.uses_survivors() && cluster.old_promises_may_hold()
@@ -161,7 +166,7 @@ pub(crate) fn vouch_for_reservations(
         };
         record.shared.confirmation = match record.shared.confirmation {
             Confirmation::Confirmed | Confirmation::Disputed => continue,
-            _ if vouch.same_network && changes_only_with_host(&record) => Confirmation::Confirmed,
+            _ if vouch.same_network && same_network_confirms(&record) => Confirmation::Confirmed,
             Confirmation::Outdated if vouch.trust_renewals => Confirmation::Restored,
             _ => continue,
         };
