@@ -33,7 +33,7 @@ pub(crate) struct StoreCommand {
     /// Node file (validate it with `leasehold config check FILE`).
     #[arg(short = 'c', long, value_name = "FILE")]
     config: PathBuf,
-    /// Rejoin the cluster as a new member if the log on disk is damaged.
+    /// Rejoin the cluster as a new member if the data on disk is damaged or unreadable.
     ///
     /// The damaged data is moved to `damaged-N`, and the node receives a fresh copy from the leader. Use this
     /// only while the other nodes have a quorum.

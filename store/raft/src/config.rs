@@ -57,7 +57,7 @@ pub fn connector(cluster: String, security: Security) -> Connector {
     })
 }
 
-/// What to do when the log is damaged.
+/// What to do when the log or the state database is damaged.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum OnDamage {
     /// Fail to start and report the damage.

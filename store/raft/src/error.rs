@@ -14,8 +14,8 @@ use crate::rocks::DiskError;
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
     #[error(transparent)]
-    Disk(#[from] DiskError),
-    /// The log has lost acknowledged data, so the node must not vote.
+    Disk(DiskError),
+    /// A database has lost acknowledged data, so the node must not vote.
     #[error(
         "{0}; this node cannot vote safely. Start it with --rejoin to set its data aside and fetch a full \
          copy from the other nodes"
@@ -55,6 +55,18 @@ pub enum StartError {
     Random(String),
     #[error("cannot start Raft: {0}")]
     Raft(String),
+}
+
+impl From<DiskError> for StartError {
+    fn from(error: DiskError) -> Self {
+        match error {
+            DiskError::Damaged { path, key, detail } => Self::Damaged(LogDamage {
+                path,
+                what: format!("{key}: {detail}"),
+            }),
+            error => Self::Disk(error),
+        }
+    }
 }
 
 /// Why a proposal failed.

@@ -159,7 +159,7 @@ fn open_with_retry<T>(
                     path,
                 });
             }
-            opened => return opened.map_err(damage),
+            opened => return Ok(opened?),
         }
     }
 }
@@ -170,7 +170,7 @@ fn open_once(
     stop: &Stop,
     disk_speed: &DiskSpeed,
 ) -> Result<OpenedDir, StartError> {
-    let dir = Arc::new(DataDir::open(&config.data_dir).map_err(damage)?);
+    let dir = Arc::new(DataDir::open(&config.data_dir)?);
     let db = Arc::new(open_with_retry(LOCK_TIMEOUT, config, || {
         LogDb::open(&dir.log(), &config.limits)
     })?);
@@ -186,7 +186,7 @@ fn open_once(
         .into());
     }
 
-    dir.clean().map_err(damage)?;
+    dir.clean()?;
     let raft_id = identify(&db, config)?;
     measure(&db, config, raft_id, disk_speed)?;
 
@@ -201,7 +201,7 @@ fn open_once(
             state
         }
     };
-    let mark = writer::mark_of(&state).map_err(damage)?;
+    let mark = writer::mark_of(&state)?;
 
     let flushed = Flushed::default();
     let opened = LogStore::open(
@@ -213,7 +213,7 @@ fn open_once(
         config.keep_bytes,
     )
     .map_err(|error| match error {
-        OpenLogError::Disk(error) => damage(error),
+        OpenLogError::Disk(error) => StartError::from(error),
         OpenLogError::Damage(damage) => damage.into(),
     })?;
 
@@ -224,15 +224,15 @@ fn open_once(
         .load(&state)
         .inspect_err(|_| opened.store.close())
         .map_err(|error| match error {
-            LoadError::Disk(error) => damage(error),
+            LoadError::Disk(error) => StartError::from(error),
             LoadError::Restore(error) => error.into(),
         })?;
-    replica.install(loaded);
 
     // The log may be purged up to the mark only once the rows that RocksDB has recovered are
     // durable.
-    state.flush()?;
+    state.flush().inspect_err(|_| opened.store.close())?;
     flushed.raise(mark.applied.as_ref());
+    replica.install(loaded);
 
     let side = replica.side_record();
     let writer = StateWriter::start(state, flushed, stop.clone(), side).map_err(|error| {
@@ -284,7 +284,7 @@ fn measure(
 
 /// Reads the Raft ID, or generates one if the disk is empty.
 fn identify(db: &LogDb, config: &NodeConfig) -> Result<u64, StartError> {
-    if let Some(found) = db.identity().map_err(damage)? {
+    if let Some(found) = db.identity()? {
         if found.cluster != config.cluster || found.name != config.name {
             return Err(StartError::Disk(DiskError::Foreign {
                 path: config.data_dir.clone(),
@@ -304,18 +304,6 @@ fn identify(db: &LogDb, config: &NodeConfig) -> Result<u64, StartError> {
         raft_id,
     })?;
     Ok(raft_id)
-}
-
-/// Maps `DiskError::Damaged` to `StartError::Damaged`.
-fn damage(error: DiskError) -> StartError {
-    match error {
-        DiskError::Damaged { path, key, detail } => LogDamage {
-            path,
-            what: format!("{key}: {detail}"),
-        }
-        .into(),
-        error => error.into(),
-    }
 }
 
 #[cfg(test)]

@@ -32,6 +32,7 @@ mod monitoring;
 mod options_only;
 mod process;
 mod reference;
+mod rejoin;
 mod released;
 mod resources;
 mod restore;

@@ -22,11 +22,11 @@ pub(crate) enum OpenLogError {
     Damage(#[from] LogDamage),
 }
 
-/// What is wrong with a log.
+/// What is wrong with a log, or with the state database that it continues.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("the Raft log in {} is damaged: {what}", path.display())]
+#[error("the data in {} is damaged: {what}", path.display())]
 pub struct LogDamage {
-    /// The log directory.
+    /// The damaged directory or file.
     pub path: PathBuf,
     /// Description, including the affected key.
     pub what: String,

@@ -189,7 +189,7 @@ impl DataDir {
 
     fn current_name(&self) -> Result<Option<String>, DiskError> {
         let path = self.root.join(CURRENT);
-        match fs::read_to_string(&path) {
+        match fs::read(&path).map(|name| String::from_utf8_lossy(&name).into_owned()) {
             Ok(name) if name.starts_with("state-") && !name.contains('/') => Ok(Some(name)),
             Ok(name) => Err(DiskError::damaged(
                 &path,

@@ -1,10 +1,11 @@
 //! Maps RocksDB and I/O errors to [`DiskError`], whose messages give the operation, the path and a remedy.
 //!
-//! RocksDB reports errors as text, so a full disk is recognised by the system's message within it.
+//! RocksDB reports errors as text, so a full or failing disk is recognised by the system's message within it.
 
 use std::io;
 use std::path::{Path, PathBuf};
 
+use nix::errno::Errno;
 use nix::unistd::{Uid, User};
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -89,7 +90,13 @@ impl DiskError {
                 path: path.parent().unwrap_or(path).to_owned(),
             };
         }
-        if error.kind() == rocksdb::ErrorKind::Corruption {
+
+        // RocksDB opens only files that its own records name, so a missing one is lost.
+        let is_lost = UNREADABLE
+            .into_iter()
+            .chain([Errno::ENOENT])
+            .any(|errno| mentions(&detail, errno));
+        if is_lost || error.kind() == rocksdb::ErrorKind::Corruption {
             return Self::Damaged {
                 path: path.to_owned(),
                 key: format!("(while {operation})"),
@@ -106,6 +113,7 @@ impl DiskError {
     pub fn system(operation: &'static str, path: &Path, error: &io::Error) -> Self {
         let path = path.to_owned();
         let detail = error.to_string();
+        let errno = error.raw_os_error().map(Errno::from_raw);
         match error.kind() {
             io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => Self::Full {
                 operation,
@@ -113,6 +121,11 @@ impl DiskError {
                 detail,
             },
             io::ErrorKind::PermissionDenied => Self::Denied { path, user: user() },
+            _ if errno.is_some_and(|errno| UNREADABLE.contains(&errno)) => Self::Damaged {
+                path,
+                key: format!("(while {operation})"),
+                detail,
+            },
             _ => Self::Other {
                 operation,
                 path,
@@ -149,6 +162,16 @@ impl From<DiskError> for io::Error {
 
 /// RocksDB's messages for a lock that another process, or this one, holds.
 const LOCKED: [&str; 2] = ["While lock file", "lock hold by current process"];
+
+/// A bad sector, and what ext4 and XFS report for a wrong checksum or structure.
+const UNREADABLE: [Errno; 3] = [Errno::EIO, Errno::EBADMSG, Errno::EUCLEAN];
+
+/// Whether a RocksDB message contains the C library's text for this error.
+fn mentions(detail: &str, errno: Errno) -> bool {
+    let message = io::Error::from(errno).to_string();
+    let text = message.split(" (os error").next().unwrap_or(&message);
+    detail.contains(text)
+}
 
 /// The effective user's name, or its ID if it has none.
 fn user() -> String {
