@@ -16,7 +16,7 @@ use hyper_util::rt::TokioIo;
 use rustls::pki_types::ServerName;
 use tokio::io::AsyncBufReadExt;
 use tokio::net::TcpStream;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 use tonic::transport::{Channel, Endpoint, Uri};
@@ -35,8 +35,11 @@ use super::stream::{
 use super::verify::ExpectedServer;
 use super::watch::{MutualTls, RECHECK_INTERVAL};
 
-/// Total timeout for name resolution, connecting and the handshake.
+/// Total timeout for connecting and the handshake.
 pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// Timeout for name resolution. A silent name server costs a second for each search domain that is tried.
+const RESOLVE_TIMEOUT: Duration = Duration::from_secs(6);
 
 /// Creates a channel to `address` (`HOST:PORT` or `[IPV6]:PORT`) that connects lazily and reconnects automatically.
 /// If it cannot connect, calls fail with `Unavailable` and the [`ConnectError`] message.
@@ -83,6 +86,7 @@ pub fn connector(security: &Security, expected: ExpectedServer) -> Connector {
         security: security.clone(),
         expected: Arc::new(expected),
         timeout: CONNECT_TIMEOUT,
+        resolve_timeout: RESOLVE_TIMEOUT,
         progress: Progress::default(),
     }
 }
@@ -93,14 +97,17 @@ pub struct Connector {
     security: Security,
     expected: Arc<ExpectedServer>,
     timeout: Duration,
+    resolve_timeout: Duration,
     progress: Progress,
 }
 
 impl Connector {
-    /// Overrides [`CONNECT_TIMEOUT`].
+    /// Overrides [`CONNECT_TIMEOUT`], and the timeout for name resolution. A query continues after its timeout, so a
+    /// later attempt gets the answer.
     #[must_use]
     pub fn with_timeout(mut self, timeout: Duration) -> Self {
         self.timeout = timeout;
+        self.resolve_timeout = timeout;
         self
     }
 
@@ -115,15 +122,17 @@ impl Connector {
             .authority()
             .map_or_else(String::new, ToString::to_string);
 
-        let deadline = Instant::now() + self.timeout;
-        let Ok(resolved) = timeout_at(deadline, resolve(&address)).await else {
+        let Ok(resolved) = timeout(self.resolve_timeout, resolve(&address)).await else {
             return Err(ConnectError::Resolve {
                 address,
-                detail: format!("no answer from DNS within {} ms", self.timeout.as_millis()),
+                detail: format!(
+                    "no answer from DNS within {} ms",
+                    self.resolve_timeout.as_millis()
+                ),
             });
         };
 
-        match timeout_at(deadline, self.open_stream(&address, resolved?)).await {
+        match timeout(self.timeout, self.open_stream(&address, resolved?)).await {
             Ok(Ok(mut stream)) => {
                 stream.progress = self.progress;
                 Ok(TokioIo::new(stream))

@@ -13,7 +13,7 @@ use tokio::sync::watch;
 
 use super::error::ConnectError;
 
-/// How long to wait for DNS if earlier addresses are known. A new leader has to connect within an election timeout.
+/// How long a query may run before earlier addresses are used. A new leader has to connect within an election timeout.
 const FALLBACK_DELAY: Duration = Duration::from_millis(100);
 
 /// The shortest interval between queries that no connection is waiting for.
@@ -71,9 +71,11 @@ impl Resolver {
         let mut host = self.start_query(address, Duration::ZERO);
 
         let has_fallback = !host.borrow().addresses.is_empty();
+        let age = host.borrow().queried_at.map(|at| at.elapsed());
+        let delay = FALLBACK_DELAY.saturating_sub(age.unwrap_or_default());
         let finished = async { drop(host.wait_for(|host| !host.is_pending).await) };
         if has_fallback {
-            let _ = tokio::time::timeout(FALLBACK_DELAY, finished).await;
+            let _ = tokio::time::timeout(delay, finished).await;
         } else {
             finished.await;
         }

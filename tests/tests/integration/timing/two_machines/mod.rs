@@ -3,6 +3,7 @@
 
 mod clients;
 mod machine;
+mod name_servers;
 mod servers;
 
 use std::collections::BTreeSet;
