@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Installs the system packages for building and for the given task. Without root or sudo, prints the command to run.
-# Usage: scripts/build/setup.sh [missing] [namespaces | interop | console | browser | bench | migration | deb | rpm | package-test]; `missing` only lists them.
+# Usage: scripts/build/setup.sh [missing] [namespaces | guest | interop | console | browser | bench | migration | deb | rpm | package-test]; `missing` only lists them.
 set -euo pipefail
 list_only=false
 if [ "${1:-}" = missing ]; then list_only=true; shift; fi
@@ -36,6 +36,12 @@ if [ "${1:-}" = namespaces ] || [ "${1:-}" = interop ]; then
     need iproute2 "command -v ip"
     need nftables "command -v nft || test -x /usr/sbin/nft"
     need python3-scapy "/usr/bin/python3 -c 'import scapy'"
+fi
+if [ "${1:-}" = guest ]; then
+    need user-mode-linux "command -v linux.uml"
+    need kmod "command -v modprobe || test -x /sbin/modprobe"
+    need e2fsprogs "command -v mkfs.ext4 || test -x /sbin/mkfs.ext4"
+    need iproute2 "command -v ip"
 fi
 if [ "${1:-}" = interop ]; then
     need python3-venv "python3 -c 'import ensurepip'"

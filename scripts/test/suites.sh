@@ -35,7 +35,11 @@ prepare() { # suite
         scripts/build/setup.sh namespaces
         scripts/test/fuzz.sh build
         ;;
-    failures | timing | load) scripts/build/setup.sh namespaces ;;
+    failures)
+        scripts/build/setup.sh namespaces
+        scripts/build/setup.sh guest
+        ;;
+    timing | load) scripts/build/setup.sh namespaces ;;
     interop)
         scripts/build/setup.sh interop
         scripts/build/setup.sh migration

@@ -7,6 +7,7 @@
 //! - [`failures`]: fault injection on that cluster, checked against captured traffic.
 //! - [`disasters`]: lost or reverted store data, on either kind of cluster.
 //! - [`disks`]: hanging or full disks.
+//! - [`guest`]: a virtual machine whose power can be cut.
 //! - [`lookup`]: an HTTP server for lookups.
 //! - [`clients`]: every client program in every case it supports, also checked against captured traffic.
 //! - [`table`]: result tables for `failures` and `clients`.
@@ -23,6 +24,7 @@ pub mod differential;
 pub mod disasters;
 pub mod disks;
 pub mod failures;
+pub mod guest;
 pub mod interop;
 pub mod lookup;
 pub mod migration;

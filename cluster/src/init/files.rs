@@ -1,7 +1,6 @@
 //! The files of a new site, laid out as the package's units expect them.
 
 use std::fs;
-use std::io::Write as _;
 use std::path::Path;
 
 use jiff::{SignedDuration, Timestamp};
@@ -175,11 +174,7 @@ fn write_certificate(
 
 /// Writes a file, and fails if it does not load as a valid configuration.
 fn write_checked(path: &Path, text: &str) -> Result<(), Failure> {
-    let written = fs::File::create(path).and_then(|mut file| {
-        file.write_all(text.as_bytes())
-            .and_then(|()| file.sync_all())
-    });
-    written.map_err(|error| write_error(path, &error))?;
+    fs::write(path, text).map_err(|error| write_error(path, &error))?;
 
     AnyConfig::load(path).map(drop).map_err(|errors| {
         let lines: Vec<String> = errors

@@ -94,6 +94,7 @@ fn write(site: &Site, dir: &Path) -> Result<(), Failure> {
     let is_packaged =
         dir == Path::new(PACKAGE_DIR) || site.stores.iter().any(|node| node.host.is_some());
     files::write(site, staging.path(), is_packaged)?;
+    sync_tree(staging.path()).map_err(failed)?;
 
     for name in files::TOP_LEVEL {
         let staged = staging.path().join(name);
@@ -104,4 +105,14 @@ fn write(site: &Site, dir: &Path) -> Result<(), Failure> {
     fs::File::open(dir)
         .and_then(|dir| dir.sync_all())
         .map_err(failed)
+}
+
+/// Syncs a file, or a directory with its contents, so that a power cut cannot leave a site with empty files.
+fn sync_tree(path: &Path) -> std::io::Result<()> {
+    if path.is_dir() {
+        for entry in fs::read_dir(path)? {
+            sync_tree(&entry?.path())?;
+        }
+    }
+    fs::File::open(path)?.sync_all()
 }

@@ -3,4 +3,5 @@
 
 mod crashes;
 mod disks;
+mod power_cuts;
 mod store;
