@@ -69,6 +69,7 @@ impl ProcessInfo {
             }),
             unix_ms: self.unix_ms,
             accepts_signer: self.accepts_signer,
+            is_witness_ready: self.is_witness_ready,
             authority: truncate(&self.authority, CA_CHARS_MAX),
             trusted: self
                 .trusted

@@ -102,6 +102,22 @@ pub enum Mechanism {
     TakeoverSettled,
     /// R11: no node takes over if a frontend, node or backup is ahead of it.
     TakeoverEvidence,
+    /// R11: only the node that has created the claim takes over by itself.
+    WitnessClaim,
+    /// R11: a witness that accepts a second create is not used.
+    WitnessChecked,
+    /// R11: a node confirms the witness only if it finds its partner's marker there.
+    WitnessShared,
+    /// R11: a node confirms the witness only if its partner is in the same membership and is not claiming.
+    WitnessConfirmed,
+    /// R11: a node confirms the witness only if it has all committed entries.
+    WitnessCaughtUp,
+    /// R11: a claim counts only if the node's marker still exists afterwards.
+    WitnessMarker,
+    /// R11: a node deletes its old markers, so that an image of it claims nothing.
+    WitnessOldMarkers,
+    /// R11: a node that has become the only voter claims its former membership.
+    WitnessClaimKept,
     /// R12: no Reply is sent while an outdated journal could still be accepted.
     JournalInvalidated,
     /// R12: the store accepts only a journal that continues from the last applied batch.
@@ -135,7 +151,7 @@ mod switch {
 
     thread_local! {
         /// One bit for each mechanism that is off.
-        static OFF: Cell<u64> = const { Cell::new(0) };
+        static OFF: Cell<u128> = const { Cell::new(0) };
     }
 
     /// Switches these mechanisms off for this thread, and all others on.
@@ -152,7 +168,7 @@ mod switch {
         OFF.get() & bit(mechanism) != 0
     }
 
-    fn bit(mechanism: Mechanism) -> u64 {
+    fn bit(mechanism: Mechanism) -> u128 {
         1 << mechanism as u32
     }
 }

@@ -43,6 +43,7 @@ prepare() { # suite
     interop)
         scripts/build/setup.sh interop
         scripts/build/setup.sh migration
+        scripts/test/s3-server.sh >/dev/null
         ;;
     upgrades) for release in 0.1.0 0.2.0 0.3.0 0.4.0; do scripts/test/released-binary.sh $release; done ;;
     packages)

@@ -16,6 +16,7 @@ use crate::backup::BackupConfig;
 use crate::dns::{Keys, KeysError};
 use crate::history::{HistoryConfig, HistoryError};
 use crate::restore_file::RestoreFrom;
+use crate::witness::{WitnessConfig, WitnessError};
 
 #[derive(Debug, Clone, PartialEq)]
 pub struct StoreConfig {
@@ -42,6 +43,8 @@ pub struct StoreConfig {
     pub history: Option<HistoryConfig>,
     /// `None` disables scheduled backups.
     pub backup: Option<BackupConfig>,
+    /// `None` leaves a takeover to the operator.
+    pub witness: Option<WitnessConfig>,
     /// The file with the keys that sign DNS updates.
     pub dns_keys: Option<PathBuf>,
     pub hooks: Vec<HookConfig>,
@@ -96,6 +99,8 @@ pub enum StartError {
     DnsKeys(#[from] KeysError),
     #[error(transparent)]
     Hook(#[from] OpenError),
+    #[error(transparent)]
+    Witness(#[from] WitnessError),
     #[error(transparent)]
     History(#[from] HistoryError),
     #[error(transparent)]

@@ -113,7 +113,7 @@ impl Leader {
         let mut known_leader: Option<String> = None;
         loop {
             let status = metrics.borrow_and_update().clone();
-            // Two nodes that have both taken over would grant the same ranges.
+            // Two nodes whose logs have diverged would grant the same ranges.
             let is_split = self.node.rival().is_some();
             let is_leader = status.role == NodeRole::Leader && !is_split;
             let must_confirm = self.must_confirm.swap(false, Ordering::Relaxed);

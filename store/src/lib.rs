@@ -35,6 +35,7 @@ mod search;
 mod service;
 #[cfg(test)]
 mod tests;
+mod witness;
 
 pub use backup::{BackupConfig, BackupHealth};
 pub use config::{LookupsConfig, ReadHost, StartError, StoreConfig};
@@ -42,3 +43,4 @@ pub use dns::KeysError;
 pub use metrics::{ClusterMetrics, NodeHealth, PartnerMetrics, StoreMetrics};
 pub use node::{StopReason, StoreHandle, StoreProcess};
 pub use restore_file::RestoreFrom;
+pub use witness::{BucketConfig, WitnessConfig, WitnessError};

@@ -18,6 +18,7 @@ use crate::backup::{BackupHealth, Schedule};
 use crate::history::{History, HistoryMetrics};
 use crate::replica::Replica;
 use crate::service::admin::{pools, status, view};
+use crate::witness::WitnessTask;
 
 /// Interval between checks of the certificate, disk and lease history.
 const SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
@@ -151,6 +152,7 @@ pub(crate) struct HealthSampler {
     pub(crate) max_write_latency: Duration,
     pub(crate) history: Option<Arc<History>>,
     pub(crate) backups: Arc<Schedule>,
+    pub(crate) witness: Option<Arc<WitnessTask>>,
 }
 
 impl HealthSampler {
@@ -192,6 +194,13 @@ impl HealthSampler {
         let backup = self.backups.health();
         if let Some(text) = backup.as_ref().and_then(|backup| backup.problem.clone()) {
             process.add_problems([Warning::new(WarningCode::BackupFailing, text)]);
+        }
+
+        if let Some(witness) = &self.witness {
+            let problem = witness.problem();
+            process
+                .add_problems(problem.map(|text| Warning::new(WarningCode::WitnessFailing, text)));
+            process.is_witness_ready = witness.is_ready();
         }
 
         {

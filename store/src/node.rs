@@ -83,6 +83,7 @@ pub struct StoreHandle {
     replica: SharedReplica,
     credentials: CredentialsService,
     address: SocketAddr,
+    has_witness: bool,
     leading: watch::Receiver<bool>,
     node_health: watch::Receiver<NodeHealth>,
     integrations: watch::Sender<Arc<Integrations>>,
@@ -170,6 +171,7 @@ impl StoreProcess {
             data_dir: config.data_dir.clone(),
             max_write_latency: config.timing.max_write_latency(),
             history: history.clone(),
+            witness: services.recovery.witness.clone(),
         };
 
         let mut tasks = vec![
@@ -196,6 +198,7 @@ impl StoreProcess {
             replica,
             credentials,
             address,
+            has_witness: config.witness.is_some(),
             leading,
             node_health,
             integrations,
@@ -487,6 +490,19 @@ impl StoreHandle {
             },
             () = self.stop.cancelled() => StopReason::Requested,
         }
+    }
+
+    /// Prepares for a planned stop. One of two voters leaves the other as the only one, if the witness would do that
+    /// anyway after an outage.
+    pub fn give_up_vote(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async {
+            if self.has_witness && self.node.give_up_vote().await {
+                tracing::info!(
+                    event = "vote_given_up",
+                    "the other node is the only voter until this one returns"
+                );
+            }
+        })
     }
 
     /// Stops the node: redirects frontends, flushes pending data and closes the databases. Idempotent.

@@ -32,6 +32,7 @@ fn replica() -> Replica {
 fn single_node(data_dir: &Path) -> StoreConfig {
     StoreConfig {
         backup: None,
+        witness: None,
         dns_keys: None,
         hooks: Vec::new(),
         lookups: None,

@@ -125,6 +125,9 @@ pub(crate) fn run(command: &StoreCommand) -> Result<(), Failure> {
             Err(failure) => StopReason::Failed(failure.message),
         };
 
+        if reason == StopReason::Requested {
+            running.give_up_vote().await;
+        }
         running.shutdown().await;
         match reason {
             StopReason::Requested => Ok(()),
@@ -253,9 +256,10 @@ fn serve_http(config: HttpConfig, running: &Arc<StoreHandle>) -> Result<Arc<Stat
 /// Wrong names and certificates are configuration errors; port and disk failures are not.
 fn exit_kind(error: &StartError) -> ExitKind {
     match error {
-        StartError::Tls(_) | StartError::Name(_) | StartError::WrongCertificate { .. } => {
-            ExitKind::Configuration
-        }
+        StartError::Tls(_)
+        | StartError::Name(_)
+        | StartError::Witness(_)
+        | StartError::WrongCertificate { .. } => ExitKind::Configuration,
         _ => ExitKind::Other,
     }
 }

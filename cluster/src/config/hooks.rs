@@ -6,8 +6,8 @@ use std::time::Duration;
 use leasehold_config::format_duration;
 use leasehold_config::parser::{Located, Source, Table};
 use leasehold_config::security::{name, security_text};
-use leasehold_store::StoreConfig;
 use leasehold_store::history::LinesTarget;
+use leasehold_store::{StoreConfig, WitnessConfig};
 use leasehold_store_hooks::{
     EventType, HookConfig, LookupTarget, ProgramConfig, Target, WebhookConfig,
 };
@@ -205,6 +205,10 @@ pub(super) fn protect(node: &mut StoreConfig, source: &Source, http_key: Option<
     paths.extend(security_text(&node.security).1.map(|tls| tls.key.clone()));
     paths.extend(http_key.map(Path::to_owned));
     paths.extend(node.dns_keys.clone());
+    paths.extend(node.witness.clone().map(|witness| match witness {
+        WitnessConfig::Directory(dir) => dir,
+        WitnessConfig::Bucket(bucket) => bucket.secret_file,
+    }));
     paths.extend(node.backup.as_ref().map(|backup| backup.dir.clone()));
     paths.extend(node.history.as_ref().map(|history| history.dir.clone()));
     if let Some(lines) = node

@@ -18,6 +18,7 @@ pub(crate) mod secrets;
 pub(crate) mod shared;
 mod store;
 mod target;
+mod witness;
 
 #[cfg(test)]
 mod tests;

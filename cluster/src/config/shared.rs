@@ -16,7 +16,9 @@ use toml::{Table, Value};
 
 use super::{FrontendFile, StoreFile, secrets};
 
-pub(crate) const STORE_TABLES: &[&str] = &["history", "backup", "dns", SIGN_ON, "hook", "lookup"];
+pub(crate) const STORE_TABLES: &[&str] = &[
+    "history", "backup", "witness", "dns", SIGN_ON, "hook", "lookup",
+];
 pub(crate) const FRONTEND_TABLES: &[&str] = &["leasequery"];
 pub(crate) const SIGN_ON: &str = "http.proxy";
 const RELOADED_TABLES: [&str; 3] = ["backup", "hook", "lookup"];
@@ -52,6 +54,7 @@ impl StoreFile {
         for table in settings.iter().flat_map(SharedSettings::lacking_files) {
             log_missing_files(table, path);
             match (table.header.as_str(), &mut process.lookups) {
+                ("witness", _) => process.witness = None,
                 ("dns", _) => process.dns_keys = None,
                 ("hook", _) => process.hooks.retain(|hook| hook.name != table.name),
                 ("lookup", Some(all)) => all.lookups.retain(|lookup| lookup.name != table.name),

@@ -22,6 +22,7 @@ use super::hooks::{self, HookText};
 use super::http;
 use super::lookups::{self, LookupText};
 use super::monitoring::{LogConfig, MetricsConfig, read_log, read_metrics};
+use super::witness::{self, WitnessText};
 
 /// The content of a store node's file.
 #[derive(Clone, Debug, PartialEq)]
@@ -73,6 +74,7 @@ impl StoreFile {
             },
             history: process.history.as_ref().map(HistoryText::new),
             backup: process.backup.as_ref().map(BackupText::new),
+            witness: process.witness.as_ref().map(WitnessText::new),
             dns: process.dns_keys.as_deref().map(|keys| DnsText { keys }),
             http: self.http.as_ref(),
             hook: process.hooks.iter().map(HookText::new).collect(),
@@ -146,6 +148,7 @@ fn read<'d>(mut root: Table<'d>, problems: &'d Problems<'d>) -> Option<StoreFile
         data_dir.unwrap_or(Path::new("")),
     );
     let backup = backup::read(&mut root, problems.source, data_dir, history.is_some());
+    let witness = witness::read(&mut root, problems.source);
     let timing = read_raft(&mut root);
     let dns_keys = read_dns_keys(&mut root, problems.source);
     let http = http::read(&mut root, problems.source, security.as_ref());
@@ -174,6 +177,7 @@ fn read<'d>(mut root: Table<'d>, problems: &'d Problems<'d>) -> Option<StoreFile
         limits: DiskLimits::default(),
         history,
         backup,
+        witness,
         dns_keys,
         hooks,
         lookups,
@@ -352,6 +356,7 @@ struct StoreText<'c> {
     raft: RaftText,
     history: Option<HistoryText<'c>>,
     backup: Option<BackupText<'c>>,
+    witness: Option<WitnessText<'c>>,
     dns: Option<DnsText<'c>>,
     http: Option<&'c HttpConfig>,
     #[serde(skip_serializing_if = "Vec::is_empty")]

@@ -52,9 +52,65 @@ pub fn may_lead(candidate: LogEnd, evidence: &Evidence) -> bool {
         || sabotage::is_off(Mechanism::CommittedFloor)
 }
 
+/// A node's own log, as far as it bears on one entry of another node's.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct OwnLog {
+    /// The last entry that must never be overwritten. For a lone voter, that is the last of all.
+    pub committed: LogEnd,
+    /// Whether the log has the other node's entry, or has purged it.
+    pub has_entry: bool,
+    /// Whether the node leads as the only voter, and so commits new entries at any moment.
+    pub leads_alone: bool,
+}
+
+/// How a node's log relates to an entry that another node of its cluster has committed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Standing {
+    Current,
+    /// The node lacks the entry. It must not lead until it has received it.
+    Behind,
+    /// The node lacks the entry, and has committed others in its place. It must neither lead nor follow.
+    Forked,
+}
+
+#[must_use]
+pub fn standing(own: OwnLog, entry: LogEnd) -> Standing {
+    // Terms never decrease along a log.
+    let could_follow = entry.index > own.committed.index && entry.term >= own.committed.term;
+
+    if own.has_entry {
+        Standing::Current
+    } else if could_follow && !own.leads_alone {
+        Standing::Behind
+    } else {
+        Standing::Forked
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    // Covers R11.
+    #[test]
+    fn a_missing_entry_is_a_fork_unless_it_could_follow_the_committed_ones() {
+        for (term, index, has_entry, leads_alone, expected) in [
+            (4, 40, true, true, Standing::Current),
+            (5, 51, false, false, Standing::Behind),
+            (6, 51, false, false, Standing::Behind),
+            (6, 51, false, true, Standing::Forked),
+            (6, 50, false, false, Standing::Forked),
+            (4, 40, false, false, Standing::Forked),
+            (4, 90, false, false, Standing::Forked),
+        ] {
+            let own = OwnLog {
+                committed: LogEnd { term: 5, index: 50 },
+                has_entry,
+                leads_alone,
+            };
+            assert_eq!(standing(own, LogEnd { term, index }), expected);
+        }
+    }
 
     // Covers R11.
     #[test]

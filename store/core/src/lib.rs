@@ -7,6 +7,7 @@
 //! - [`election`]: which logs a leader may be elected with.
 //! - [`evidence`]: which frontends can show that data was lost.
 //! - [`recovery`]: what `leasehold recover` restores after data loss.
+//! - [`witness`]: which of two nodes may take over by itself.
 //! - [`credentials`]: how revocations survive such a loss.
 
 #![deny(
@@ -23,3 +24,4 @@ pub mod machine;
 pub mod manager;
 pub mod recovery;
 pub mod row;
+pub mod witness;

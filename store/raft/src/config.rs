@@ -201,6 +201,8 @@ impl NodeConfig {
             // already a quorum, so the pause is disabled and a short stall does not cost the leadership.
             quorum_loss_probe_interval: (nodes > 3)
                 .then(|| millis(self.timing.lease()).saturating_mul(2)),
+            // See `lone_voter`.
+            enable_elect: false,
             enable_pre_vote: Some(true),
             // A restarted leader would campaign without a pre-vote, and its higher term could depose its successor.
             enable_leader_restore: Some(false),

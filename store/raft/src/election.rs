@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::time::{Duration, Instant};
 
+use leasehold_proto::v1;
 use leasehold_store_core::election::{Evidence, LogEnd, Phase, may_lead};
 
 use crate::clock;
@@ -56,6 +57,10 @@ pub(crate) struct Election {
     logs: BTreeMap<u64, (LogEnd, Instant)>,
     /// The frontends that have not reported yet. `None` before the first report.
     awaited: Option<BTreeSet<String>>,
+    /// A node that has committed entries which this one lacks, but is not among the voters that this one knows.
+    unknown_voter: Option<String>,
+    /// This node's position, for the calls that Raft makes.
+    pub(crate) position: v1::RaftPosition,
 }
 
 impl Election {
@@ -69,6 +74,8 @@ impl Election {
             voters: None,
             logs: BTreeMap::new(),
             awaited: None,
+            unknown_voter: None,
+            position: v1::RaftPosition::default(),
         }
     }
 
@@ -98,9 +105,19 @@ impl Election {
         self.committed = self.committed.max(committed);
     }
 
-    pub(crate) fn record_witness(&mut self, name: &str, committed: u64, all: BTreeSet<String>) {
+    pub(crate) fn record_frontend(&mut self, name: &str, committed: u64, all: BTreeSet<String>) {
         self.awaited.get_or_insert(all).remove(name);
         self.committed = self.committed.max(committed);
+    }
+
+    /// Records that the node `name` has committed an entry at this index which this node lacks.
+    pub(crate) fn record_lacking(&mut self, name: &str, index: u64) {
+        self.committed = self.committed.max(index);
+
+        let mut voters = self.voters.iter().flat_map(BTreeMap::values);
+        if !voters.any(|voter| voter == name) {
+            self.unknown_voter = Some(name.to_owned());
+        }
     }
 
     /// Adopts a leader's commit index even if it is lower, so that permanently lost entries do not block every
@@ -110,6 +127,7 @@ impl Election {
         self.last_contact = Some(Instant::now());
         self.connected_at = None;
         self.awaited = None;
+        self.unknown_voter = None;
         self.logs.clear();
     }
 
@@ -123,6 +141,12 @@ impl Election {
         may_lead(log_end(candidate), &self.evidence())
     }
 
+    /// Like [`Self::allows`], for a lone voter, which may already be receiving the log from the real leader.
+    pub(crate) fn allows_lone_voter(&self, own: Option<LogId>) -> bool {
+        let is_catching_up = self.last_contact.is_some() && log_end(own).index < self.committed;
+        self.allows(own) && !is_catching_up
+    }
+
     /// `own` is the last entry of this node's log.
     pub(crate) fn blocked(&self, own: Option<LogId>) -> Option<BlockedElection> {
         let committed = self.committed;
@@ -130,7 +154,8 @@ impl Election {
         let mut missing: Vec<String> = self.missing().cloned().collect();
         missing.sort();
 
-        let has_quorum = missing.len() * 2 < self.voters.as_ref()?.len();
+        let missing_voters = missing.len() - usize::from(self.unknown_voter.is_some());
+        let has_quorum = missing_voters * 2 < self.voters.as_ref()?.len();
         let is_blocked = has_quorum && !missing.is_empty() && available < committed;
         is_blocked.then_some(BlockedElection {
             committed,
@@ -165,6 +190,7 @@ impl Election {
         voters
             .filter(|(id, _)| **id != self.raft_id && self.log_of(**id).is_none())
             .map(|(_, name)| name)
+            .chain(&self.unknown_voter)
     }
 
     fn log_of(&self, raft_id: u64) -> Option<LogEnd> {
@@ -180,7 +206,7 @@ impl Election {
     }
 }
 
-fn log_end(last: Option<LogId>) -> LogEnd {
+pub(crate) fn log_end(last: Option<LogId>) -> LogEnd {
     last.map_or_else(LogEnd::default, |id| LogEnd {
         term: id.leader_id.term,
         index: id.index,
@@ -203,13 +229,13 @@ mod tests {
             );
             election.record_own((1..=3).map(|id| (id, format!("store-{id}"))).collect(), 0);
             election.record_peer(2, None, 0);
-            election.record_witness("fe-a", 0, ["fe-a", "fe-b"].map(String::from).into());
+            election.record_frontend("fe-a", 0, ["fe-a", "fe-b"].map(String::from).into());
             assert!(!election.allows(None));
             election
         };
         let mut elections = [started(), started(), started()];
         elections[0].record_peer(3, None, 0);
-        elections[1].record_witness("fe-b", 0, BTreeSet::new());
+        elections[1].record_frontend("fe-b", 0, BTreeSet::new());
         elections[2].record_leader(0);
         assert!(elections.iter().all(|election| election.allows(None)));
     }

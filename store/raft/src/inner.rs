@@ -42,6 +42,10 @@ pub(crate) struct Inner {
     pub(crate) leader_seen: AtomicBool,
     /// Whether contact with the leader has timed out.
     pub(crate) leader_lost: AtomicBool,
+    /// Whether the node is giving up its vote, and must not ask for it again.
+    pub(crate) is_stopping: AtomicBool,
+    /// Sent in answers to probes.
+    pub(crate) witness: Mutex<Option<v1::RaftWitnessReport>>,
     /// Each watcher holds a clone.
     pub(crate) watchers: Arc<()>,
     /// Reported to the leader.
@@ -50,7 +54,7 @@ pub(crate) struct Inner {
     pub(crate) joined: watch::Sender<String>,
     /// The cluster that has replaced this node's, and one of its members.
     pub(crate) successor: watch::Sender<Option<(v1::RaftLineage, NodeAddress)>>,
-    /// The name of a node that has taken over this cluster too.
+    /// The name of a node that has committed other entries than this one.
     pub(crate) rival: OnceLock<String>,
     pub(crate) metrics: watch::Receiver<NodeMetrics>,
     pub(crate) replica: Arc<dyn AnyReplica>,

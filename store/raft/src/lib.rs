@@ -9,7 +9,7 @@
 //! - An entry is on this node's disk before the node acknowledges it.
 //! - The log is purged only as far as the state database is durable.
 //! - A node with a damaged log does not vote.
-//! - A log without an entry that is known to be committed wins no election while a voter is missing (`election`).
+//! - A node that has heard of a committed entry that it lacks does not lead (`standing`, `election`).
 
 mod clock;
 mod codec;
@@ -27,6 +27,7 @@ mod replica;
 mod replicated;
 pub mod rocks;
 mod service;
+mod standing;
 mod startup;
 mod state;
 mod stop;
@@ -46,6 +47,7 @@ pub use error::{ProposeError, ReadError, StartError};
 pub use log::check::LogDamage;
 pub use log::disk_speed::DiskMetrics;
 pub use membership::changes::{Change, ChangeError};
+pub use membership::pair::{Pair, PartnerAnswer};
 pub use membership::takeover::StateChanged;
 pub use metrics::{MemberMetrics, NodeMetrics, NodeRole};
 pub use network::channels::MAX_MESSAGE_BYTES;

@@ -23,8 +23,9 @@ use crate::error::{ProposeError, ReadError, StartError};
 use crate::inner::Inner;
 use crate::log::disk_speed::{DiskMetrics, DiskSpeed};
 use crate::membership::changes::{self, Change, ChangeError};
-use crate::membership::formation;
+use crate::membership::pair::{self, Pair, PartnerAnswer};
 use crate::membership::takeover::{self, StateChanged, Takeover};
+use crate::membership::{demotion, formation, lone_voter};
 use crate::metrics::{self, NodeMetrics};
 use crate::network::channels::{MAX_MESSAGE_BYTES, NodeChannels};
 use crate::network::roster::Roster;
@@ -182,11 +183,11 @@ impl<R: Replicated> RaftNode<R> {
 
     /// Records that a frontend has seen this cluster's log committed up to an index. A node that has just started
     /// waits briefly for `all` frontends before it takes part in an election without every voter.
-    pub fn record_witness(&self, name: &str, committed: u64, all: BTreeSet<String>) {
+    pub fn record_frontend(&self, name: &str, committed: u64, all: BTreeSet<String>) {
         self.inner
             .channels
             .election()
-            .record_witness(name, committed, all);
+            .record_frontend(name, committed, all);
     }
 
     /// Subscribes to the node's metrics. Signals changes of the role, term, leader, members and applied index.
@@ -314,6 +315,44 @@ impl<R: Replicated> RaftNode<R> {
         takeover::settled_voters(&self.inner)
     }
 
+    /// `None` unless this node is one of exactly two voters.
+    #[must_use]
+    pub fn pair(&self) -> Option<Pair> {
+        pair::current(&self.inner)
+    }
+
+    /// Probes the other voter. Returns `None` if it does not answer, or has lost its data.
+    pub async fn ask_partner(&self, pair: &Pair) -> Option<PartnerAnswer> {
+        pair::ask_partner(&self.inner, pair).await
+    }
+
+    /// Probes the other voter, and says why it is not lost.
+    pub async fn partner_sign_of_life(&self, pair: &Pair) -> Option<String> {
+        pair::sign_of_life(&self.inner, pair).await
+    }
+
+    /// Gives the pair a new ID, if this node is its leader.
+    pub async fn renew_pair(&self) {
+        pair::renew(&self.inner).await;
+    }
+
+    /// Sets what this node tells its partner about the witness.
+    pub fn report_witness(&self, report: v1::RaftWitnessReport) {
+        *self.inner.witness.lock() = Some(report);
+    }
+
+    /// Whether a node or frontend has reported a committed entry beyond this node's log.
+    #[must_use]
+    pub fn is_behind(&self) -> bool {
+        let last = self.inner.log.last().map_or(0, |id| id.index);
+        self.inner.channels.election().committed() > last || self.rival().is_some()
+    }
+
+    /// Before one of two voters stops, makes the other the only voter. Returns whether that has succeeded.
+    pub async fn give_up_vote(&self) -> bool {
+        demotion::request(&self.inner).await
+    }
+
     /// Makes this node the only voter at [`Self::shutdown`], if `lost` is the only other one and the log still ends at
     /// `last_index`.
     pub fn prepare_takeover(&self, lost: u64, last_index: u64) -> Result<(), StateChanged> {
@@ -322,7 +361,7 @@ impl<R: Replicated> RaftNode<R> {
         Ok(())
     }
 
-    /// The name of a node that has taken over this cluster too. Neither may serve frontends.
+    /// The name of a node that has committed other entries than this one. Neither may serve frontends.
     #[must_use]
     pub fn rival(&self) -> Option<&str> {
         self.inner.rival.get().map(String::as_str)
@@ -469,6 +508,8 @@ fn start(
             slots: Slots::default(),
             leader_seen: AtomicBool::new(false),
             leader_lost: AtomicBool::new(false),
+            is_stopping: AtomicBool::new(false),
+            witness: Mutex::default(),
             watchers: Arc::default(),
             process: ArcSwap::default(),
             successor: watch::Sender::new(None),
@@ -485,7 +526,11 @@ fn start(
         let forming = tokio::spawn(formation::run(Arc::clone(&inner)));
         let maintaining = tokio::spawn(maintenance::run(Arc::clone(&inner)));
         let trimming = tokio::spawn(trim::run(Arc::clone(&inner)));
-        inner.tasks.lock().extend([forming, maintaining, trimming]);
+        let electing = tokio::spawn(lone_voter::enable_elections(Arc::clone(&inner)));
+        inner
+            .tasks
+            .lock()
+            .extend([forming, maintaining, trimming, electing]);
         Ok(inner)
     })
 }

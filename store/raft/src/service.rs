@@ -14,6 +14,7 @@ use leasehold_proto::v1::raft_append_answer::Result as WireResult;
 use leasehold_proto_grpc::identity::{Caller, Role, require_role};
 use leasehold_proto_grpc::process::unix_ms;
 use leasehold_proto_grpc::services::raft_server::Raft as RaftApi;
+use leasehold_store_core::election::Standing;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::raft::{
     AppendEntriesRequest, AppendError, AppendResult, TransferLeaderRequest, VoteRequest,
@@ -25,16 +26,12 @@ use tonic::{Request, Response, Status, Streaming};
 
 use crate::codec::{self, CodecError, StateMark};
 use crate::inner::Inner;
-use crate::membership::{formation, join, takeover};
-use crate::metrics;
+use crate::membership::{demotion, formation, join, lone_voter, pair};
 use crate::network::slots::{Slot, StreamKind};
 use crate::network::transfer;
 use crate::state::snapshot::{Received, SnapshotData};
 use crate::types::{Types, Vote};
-
-const OVERWRITTEN: &str = "it has committed entries that the leader has lost, because other nodes were started \
-    from older data. Addresses may be assigned twice, and this may be the only copy of their leases. First export \
-    it with `leasehold store-export`, and see \"Reverted nodes\" in docs/guides/maintenance.md";
+use crate::{metrics, standing};
 
 /// Created by `RaftNode::service`.
 pub struct RaftService {
@@ -85,7 +82,44 @@ struct Gate {
 
 impl Gate {
     /// Authorises a Raft protocol RPC.
-    fn check_call(&self, call: Option<&v1::RaftCall>) -> Result<(), Status> {
+    async fn check_call(&self, call: Option<&v1::RaftCall>) -> Result<(), Status> {
+        let call = self.check_recipient(call)?;
+        let name = &self.inner.config.name;
+        let is_participant = self.is_participant(&call.from_name);
+        let is_lone_voter = lone_voter::is_lone_voter(&self.inner);
+
+        let mut standing = Standing::Current;
+        if let Some(position) = call.position
+            && (is_lone_voter || !is_participant || !standing::is_in_step(&self.inner, &position))
+        {
+            standing = standing::hear(&self.inner, &call.from_name, position).await;
+        }
+        self.check_not_forked()?;
+
+        // The membership of a node that is behind may be outdated.
+        if standing != Standing::Behind {
+            if !is_participant {
+                return Err(self.not_a_member(&call.from_name));
+            }
+            // A learner may still regard itself as a voter, but must neither start an election nor overwrite this log.
+            if is_lone_voter && self.is_member(call.from_raft_id) {
+                return Err(Status::failed_precondition(format!(
+                    "`{name}` has taken over as the only voter"
+                )));
+            }
+        }
+
+        self.inner
+            .scaler
+            .record_request(&call.from_name, call.slowest_write_ms);
+        Ok(())
+    }
+
+    /// Checks that a call comes from a node of this cluster, and is meant for this incarnation.
+    fn check_recipient<'c>(
+        &self,
+        call: Option<&'c v1::RaftCall>,
+    ) -> Result<&'c v1::RaftCall, Status> {
         let call = call.ok_or_else(|| {
             Status::invalid_argument("the RPC does not identify its sender and recipient")
         })?;
@@ -96,66 +130,50 @@ impl Gate {
             .upgrade
             .check_peer(&call.from_name, &call.release)?;
 
-        let name = &self.inner.config.name;
         if call.to_raft_id != self.inner.raft_id {
             formation::handle_stale_call(&self.inner, call);
+            let name = &self.inner.config.name;
             return Err(Status::failed_precondition(format!(
                 "the data directory of `{name}` has been replaced; the RPC is addressed to its previous \
                  instance"
             )));
         }
-        if !self.is_participant(&call.from_name) {
-            return Err(Status::permission_denied(format!(
-                "`{}` is not a member known to `{name}`. If it belongs to the cluster, list it in the node \
-                 file of `{name}`; otherwise stop it",
-                call.from_name
-            )));
-        }
-        if takeover::is_demoted(&self.inner, call.from_raft_id) {
-            return Err(Status::failed_precondition(format!(
-                "`{name}` has taken over as the only voter"
-            )));
-        }
-
-        self.inner
-            .scaler
-            .record_request(&call.from_name, call.slowest_write_ms);
-        Ok(())
+        Ok(call)
     }
 
-    /// Authorises and decodes an append request. Raft assumes that no node loses data, and would let the replicas
-    /// diverge if the request contradicts this node's log.
-    fn check_append(
+    fn check_not_forked(&self) -> Result<(), Status> {
+        let name = &self.inner.config.name;
+        match self.inner.rival.get() {
+            Some(rival) => Err(Status::data_loss(format!(
+                "`{name}` and `{rival}` have committed different entries"
+            ))),
+            None => Ok(()),
+        }
+    }
+
+    /// Authorises and decodes an append request.
+    async fn check_append(
         &self,
-        message: v1::RaftAppendRequest,
+        mut message: v1::RaftAppendRequest,
     ) -> Result<AppendEntriesRequest<Types>, Status> {
-        self.check_call(message.call.as_ref())?;
+        let call = message.call.take();
+        self.check_call(call.as_ref()).await?;
         let request = append_request(message).map_err(malformed)?;
 
-        let (term, committed) = {
-            let receiver = self.inner.raft.metrics();
-            let metrics = receiver.borrow_watched();
-            (metrics.current_term, metrics.local_committed)
-        };
         // Raft rejects a deposed leader, whose log may legitimately differ.
-        if request.vote.leader_id.term < term {
+        let term = request.vote.leader_id.term;
+        if term < self.inner.raft.metrics().borrow_watched().current_term {
             return Ok(request);
         }
 
-        for id in request
-            .entries
-            .iter()
-            .map(|entry| entry.log_id)
-            .chain(request.prev_log_id)
-        {
-            self.inner.channels.inner.peers.check_remembered(id)?;
-            // An entry at a committed index can never have a later term than the last committed one.
-            if committed
-                .is_some_and(|own| id.index <= own.index && id.leader_id.term > own.leader_id.term)
-            {
-                self.inner.condemn(OVERWRITTEN);
-                return Err(Status::data_loss(OVERWRITTEN));
-            }
+        let entries = request.entries.iter().map(|entry| entry.log_id);
+        let ids: Vec<_> = entries.chain(request.prev_log_id).collect();
+        for id in &ids {
+            self.inner.channels.inner.peers.check_remembered(*id)?;
+        }
+        if standing::is_contradicted(&self.inner, term, ids).await {
+            standing::record_fork(&self.inner, &call.unwrap_or_default().from_name);
+            self.check_not_forked()?;
         }
 
         self.inner
@@ -163,6 +181,19 @@ impl Gate {
             .election()
             .record_leader(request.leader_commit.map_or(0, |id| id.index));
         Ok(request)
+    }
+
+    fn is_member(&self, raft_id: u64) -> bool {
+        let stored = metrics::latest_membership(&self.inner.raft);
+        stored.membership().get_node(&raft_id).is_some()
+    }
+
+    fn not_a_member(&self, sender: &str) -> Status {
+        let name = &self.inner.config.name;
+        Status::permission_denied(format!(
+            "`{sender}` is not a member known to `{name}`. If it belongs to the cluster, list it in the node \
+             file of `{name}`; otherwise stop it"
+        ))
     }
 
     /// Whether a node is listed or a member. Either is enough: this node may not know about a new member yet, and an
@@ -245,11 +276,11 @@ fn appends(
     stream::unfold(
         (messages, gate, refused),
         |(mut messages, gate, refused)| async move {
-            match messages
-                .next()
-                .await?
-                .and_then(|message| gate.check_append(message))
-            {
+            let request = match messages.next().await? {
+                Ok(message) => gate.check_append(message).await,
+                Err(status) => Err(status),
+            };
+            match request {
                 Ok(request) => Some((request, (messages, gate, refused))),
                 Err(status) => {
                     *refused.lock() = Some(status);
@@ -368,7 +399,7 @@ impl RaftApi for RaftService {
     ) -> Result<Response<v1::RaftVoteAnswer>, Status> {
         let gate = self.gate(&request)?;
         let message = request.into_inner();
-        gate.check_call(message.call.as_ref())?;
+        gate.check_call(message.call.as_ref()).await?;
 
         let mut vote = VoteRequest::new(
             codec::vote_from(message.ballot.as_ref()).map_err(malformed)?,
@@ -422,7 +453,7 @@ impl RaftApi for RaftService {
                     .into_inner()
                     .take_until(slot.cancel.clone().cancelled_owned()),
             ),
-            |call| gate.check_call(call),
+            |call| async move { gate.check_call(call.as_ref()).await },
             &inner.dir,
             inner.config.limits,
             &inner.stop,
@@ -440,7 +471,7 @@ impl RaftApi for RaftService {
     ) -> Result<Response<v1::RaftTransferAnswer>, Status> {
         let gate = self.gate(&request)?;
         let message = request.into_inner();
-        gate.check_call(message.call.as_ref())?;
+        gate.check_call(message.call.as_ref()).await?;
 
         let from = codec::vote_from(message.from.as_ref()).map_err(malformed)?;
         let last = message.last.as_ref().map(codec::log_id_from);
@@ -506,7 +537,22 @@ impl RaftApi for RaftService {
             removed: self.inner.channels.roster().removed().into_iter().collect(),
             needs_caller: status.quorum_needs(&message.name),
             has_quorum: status.role == metrics::NodeRole::Leader && status.has_quorum(),
+            position: Some(standing::own_position(&self.inner)),
+            pair: pair::current(&self.inner).map_or_else(String::new, |pair| pair.id),
+            witness: self.inner.witness.lock().clone(),
         }))
+    }
+
+    async fn demote(
+        &self,
+        request: Request<v1::RaftDemoteRequest>,
+    ) -> Result<Response<v1::RaftDemoteAnswer>, Status> {
+        let gate = self.gate(&request)?;
+        let message = request.into_inner();
+        gate.check_sender(&message.cluster, &message.name)?;
+
+        demotion::grant(&self.inner, &message.name, message.raft_id).await?;
+        Ok(Response::new(v1::RaftDemoteAnswer {}))
     }
 
     async fn join(

@@ -85,7 +85,7 @@ impl Services {
             Arc::clone(&session.hellos),
             Arc::clone(&credentials.memory),
             forms_cluster,
-        ));
+        )?);
         let (health, health_service) = tonic_health::server::health_reporter();
 
         let session = FrontendSessionServer::new(session)

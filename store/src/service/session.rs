@@ -156,7 +156,7 @@ fn report_position(node: &RaftNode<Replica>, hello: &Hello) {
             .sessions()
             .filter(|other| other.current && !other.closed);
         let frontends = open.map(|other| other.frontend.to_string()).collect();
-        node.record_witness(hello.frontend.as_str(), session.index.0, frontends);
+        node.record_frontend(hello.frontend.as_str(), session.index.0, frontends);
     }
 }
 

@@ -98,6 +98,7 @@ impl Cluster {
         let small = 4 << 20;
         StoreConfig {
             backup: None,
+            witness: None,
             dns_keys: None,
             hooks: Vec::new(),
             lookups: None,

@@ -12,6 +12,7 @@ mod rotation;
 mod shared_settings;
 mod site;
 mod two_machines;
+mod witness;
 
 use std::fs;
 use std::net::{Ipv6Addr, TcpListener};

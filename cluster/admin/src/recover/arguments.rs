@@ -36,10 +36,19 @@ pub struct RecoverCommand {
 pub(super) struct Assertions {
     /// Confirm that a store node is off or has lost its disk (repeatable).
     ///
-    /// With two nodes, the other one takes over without a restore. Never do that on both. With more nodes, if the
-    /// lost nodes are still running behind a network partition, two clusters will assign the same addresses.
+    /// With two nodes, the other one takes over without a restore, or the command refuses. Without a witness, never
+    /// do that on both. With more nodes, if the lost nodes are still running behind a network partition, two clusters
+    /// will assign the same addresses.
     #[arg(long, value_name = "NODE", value_delimiter = ',')]
     lost: Vec<String>,
+    /// With --lost and two nodes, restore the cluster instead of taking over.
+    #[arg(long, requires = "lost")]
+    restore: bool,
+    /// Take over although the witness is unreachable or not confirmed (risks duplicate assignments).
+    ///
+    /// This confirms that the lost node has not taken over, and that this machine was not reverted.
+    #[arg(long, requires = "lost", conflicts_with_all = ["restore", "reverted"])]
+    without_witness: bool,
     /// Restore a cluster that looks healthy, because its machines were reverted to a snapshot or image.
     ///
     /// This starts the wait after a restore, each time you use it.
@@ -85,7 +94,9 @@ impl From<Assertions> for Options {
     fn from(given: Assertions) -> Self {
         Self {
             lost: given.lost,
+            restore: given.restore,
             reverted: given.reverted,
+            without_witness: given.without_witness,
             same_network: given.same_network,
             trust_renewals: given.trust_renewals,
             open_pools: given.open_pool,

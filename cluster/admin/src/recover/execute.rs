@@ -50,7 +50,7 @@ pub(super) async fn run(
             return wait(access, running_id, BTreeSet::new()).await;
         }
         Plan::Amend => return override_wait(access, running_id, &options.to_request()).await,
-        Plan::TakeOver(takeover) => return take_over(access, survey, takeover).await,
+        Plan::TakeOver(takeover) => return take_over(access, survey, takeover, options).await,
         Plan::Resume(plan) => {
             let frontends = survey
                 .frontends()
@@ -125,11 +125,13 @@ async fn take_over(
     access: &StoreAccess,
     survey: &Survey,
     takeover: &Takeover,
+    options: &Options,
 ) -> Result<v1::StatusAnswer, Failure> {
     let node = &survey.nodes[takeover.survivor];
     let request = v1::TakeOverRequest {
         lost_raft_id: takeover.lost_raft_id,
         last_index: node.state().last_index,
+        without_witness: options.without_witness,
     };
     let survivor = StoreAccess::new(vec![node.address.clone()], access.security().clone());
 
@@ -137,10 +139,15 @@ async fn take_over(
     loop {
         match client(node, access)?.take_over(request).await {
             Ok(response) if response.get_ref().is_complete => break,
+            Err(status) if status.code() == Code::Aborted => {
+                let name = &node.info.name;
+                let message = format!("{name} has not taken over: {}.", status.message());
+                return Err(Failure::new(ExitKind::NeedsAttention, message));
+            }
             Err(status)
                 if matches!(
                     status.code(),
-                    Code::Aborted | Code::PermissionDenied | Code::Unauthenticated
+                    Code::PermissionDenied | Code::Unauthenticated
                 ) =>
             {
                 return Err(interrupted(node, &status));

@@ -290,7 +290,7 @@ fn describe_restore(
     let mut lines = vec![format!("Plan: restore the cluster on {nodes} {from}.")];
 
     match plan_takeover(survey, sources, options) {
-        Ok(_) | Err(NoTakeover::NoSurvivor) => {}
+        Ok(_) | Err(NoTakeover::NoSurvivor | NoTakeover::Running) => {}
         Err(why) => lines.push(format!(
             "No takeover, which would avoid the restore: {why}."
         )),
@@ -321,17 +321,23 @@ fn describe_restore(
 }
 
 fn describe_takeover(survey: &Survey, takeover: &Takeover, options: &Options) -> Vec<String> {
-    let survivor = &survey.nodes[takeover.survivor].info.name;
+    let info = &survey.nodes[takeover.survivor].info;
+    let survivor = &info.name;
     let lost = &takeover.lost;
 
+    let condition = if info.has_witness && !options.without_witness {
+        format!("The witness must confirm that {lost} has not taken over.")
+    } else {
+        format!(
+            "If {lost} has taken over before, or this machine was reverted to a snapshot, add --reverted to restore \
+             instead. Otherwise addresses could be assigned twice."
+        )
+    };
     let mut lines = vec![
         format!(
             "Plan: make {survivor} the only voter. It keeps all its data, and no pool has to wait."
         ),
-        format!(
-            "If {lost} has taken over before, or this machine was reverted to a snapshot, add --reverted to restore \
-             instead. Otherwise addresses could be assigned twice."
-        ),
+        condition,
     ];
     if options.has_override() {
         lines.push(
@@ -343,7 +349,7 @@ fn describe_takeover(survey: &Survey, takeover: &Takeover, options: &Options) ->
 
 fn describe_split(source: Option<&Source>) -> Vec<String> {
     let mut lines = vec![
-        "Two nodes have both taken over. The other node's pool leases are added if it is reachable, but not its changes \
+        "Two nodes have committed different entries. The other node's pool leases are added if it is reachable, but not its changes \
          to the network configuration and host reservations."
             .to_owned(),
     ];

@@ -113,7 +113,10 @@ pub(super) async fn download(
         .iter()
         .filter(|node| !node.is_empty())
         .collect();
-    nodes.sort_by_key(|node| (node.state().is_leader, node.state().last_index));
+    nodes.sort_by_key(|node| {
+        let state = node.state();
+        (survey.has_forked(node), state.is_leader, state.last_index)
+    });
 
     let mut sources = Vec::new();
     while let Some(node) = nodes.pop() {
@@ -121,7 +124,8 @@ pub(super) async fn download(
             nodes.retain(|other| !node.accounts_for(other));
             let mut source = load(node.info.name.clone(), false, export)?;
 
-            if let Some(rival) = survey.node(&node.info.rival)
+            if survey.has_forked(node)
+                && let Some(rival) = survey.node(&node.info.rival)
                 && let Some(export) = download_from(access, rival).await?
             {
                 let theirs = load(rival.info.name.clone(), false, export)?;

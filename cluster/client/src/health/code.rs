@@ -187,6 +187,9 @@ codes! {
     BackupFailing("backup_failing", Action, Warnings, "store nodes have failing or overdue backups"):
         "fix the disk or directory in the message, or correct [backup] in that node's file and run `systemctl reload \
          leasehold-store`. The node tries again within five minutes";
+    WitnessFailing("witness_failing", Action, Warnings, "store nodes cannot use their witness"):
+        "restore the share or bucket, or correct [witness] in both node files and restart the nodes. Until then, a failure \
+         needs `leasehold recover --lost NODE --without-witness`";
     UpgradeIncomplete("upgrade_incomplete", Action, Versions, "signs of an incomplete upgrade"):
         "install the latest package on those machines and restart one process at a time, store nodes first";
     Other("other", Action, Warnings, "other warnings"): INVESTIGATE;
@@ -194,7 +197,7 @@ codes! {
         "see that frontend's log. Set `lock_file` to a path on a local disk, make sure that the frontend can write \
          there and to /dev/shm, and restart it";
     TwoVoters("two_voters", Info, Quorum, "store nodes cannot tolerate a failure"):
-        "add a third node if you can; see docs/guides/planning.md#two-machines";
+        "add a witness or a third node; see docs/guides/two-machines.md";
     ClientsRefused("clients_refused", Info, Frontends, "reports of many refused clients"):
         "if this is not intended, run `leasehold trace --link-layer 52:54:00:12:34:56` with a client's MAC address to \
          see which rule refuses it";
@@ -223,6 +226,7 @@ impl From<WarningCode> for Code {
             WarningCode::DiskSlow => Self::DiskSlow,
             WarningCode::HistoryFailing => Self::HistoryFailing,
             WarningCode::BackupFailing => Self::BackupFailing,
+            WarningCode::WitnessFailing => Self::WitnessFailing,
             WarningCode::SettingsDiffer => Self::SettingsDiffer,
             WarningCode::FileMissing => Self::FileMissing,
             WarningCode::LinkLimit => Self::LinkLimit,

@@ -72,13 +72,18 @@ pub(super) fn quorum(cluster: &Snapshot, problems: &mut Problems) {
             Code::NodesUnreachable,
             format!("{count}: the store can lose {margin} more"),
         ),
-        _ if all == 2 => (
+        _ if all == 2 && !has_witness(&cluster.status) => (
             Code::TwoVoters,
             "the store has two nodes and loses quorum if either fails".to_owned(),
         ),
         _ => return,
     };
     problems.add(code, text);
+}
+
+fn has_witness(status: &v1::StatusAnswer) -> bool {
+    let ready = reports(status).filter(|(_, info)| info.is_witness_ready);
+    ready.count() == 2
 }
 
 fn reports(

@@ -87,7 +87,7 @@ fn healthy_cluster_passes_every_check() {
             expect(&healthy(nodes), check, "no problems found");
         }
     }
-    expect(&healthy(2), Check::Quorum, "add a third");
+    expect(&healthy(2), Check::Quorum, "add a witness or a third");
 }
 
 #[test]

@@ -14,6 +14,12 @@ use crate::identity::IdentityError;
 /// Part of the error when a peer has refused this process as revoked.
 pub const OWN_CERTIFICATE_REVOKED: &str = "our certificate has been revoked";
 
+/// Whether an error says that the peer is running, and that one side has refused the other's certificate.
+#[must_use]
+pub fn is_certificate_refusal(message: &str) -> bool {
+    message.contains("the peer's certificate") || message.contains("the peer rejected")
+}
+
 /// The file that an error is about.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum FileKind {

@@ -30,7 +30,9 @@ mod watch;
 mod tests;
 
 pub use connect::{CONNECT_TIMEOUT, Connector, channel, connector, endpoint};
-pub use error::{ConnectError, FileKind, OWN_CERTIFICATE_REVOKED, TlsError};
+pub use error::{
+    ConnectError, FileKind, OWN_CERTIFICATE_REVOKED, TlsError, is_certificate_refusal,
+};
 pub use established::ConnectionLimits;
 pub use half_open::{HalfOpen, Source};
 pub use https::{Https, HttpsFiles};

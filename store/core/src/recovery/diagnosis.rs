@@ -65,9 +65,13 @@ pub fn diagnose(
     }
 
     check_quorum_is_lost(survey, options)?;
-    Ok(plan_takeover(survey, backups, options)
-        .ok()
-        .map(Plan::TakeOver))
+
+    // A restore can stop new clients for days, so it never stands in for a takeover.
+    if options.asks_for_takeover() && survey.nodes.iter().any(Node::is_one_of_two) {
+        let takeover = plan_takeover(survey, backups, options).map_err(Refusal::NoTakeover)?;
+        return Ok(Some(Plan::TakeOver(takeover)));
+    }
+    Ok(None)
 }
 
 /// A restore that one of its members has saved, and whose cluster has left no trace.

@@ -6,7 +6,9 @@ use leasehold_proto::v1;
 #[derive(Clone, Debug, Default)]
 pub struct Options {
     pub lost: Vec<String>,
+    pub restore: bool,
     pub reverted: bool,
+    pub without_witness: bool,
     pub same_network: bool,
     pub trust_renewals: bool,
     pub open_pools: Vec<String>,
@@ -16,6 +18,12 @@ pub struct Options {
 }
 
 impl Options {
+    /// Whether the operator has asked for a takeover, if the store has two nodes.
+    #[must_use]
+    pub fn asks_for_takeover(&self) -> bool {
+        !self.lost.is_empty() && !self.restore && !self.reverted && !self.new_cluster
+    }
+
     #[must_use]
     pub fn opens_pools(&self) -> bool {
         !self.open_pools.is_empty() || !self.unused_pools.is_empty()

@@ -1,5 +1,7 @@
 //! Why no plan can be made.
 
+use super::takeover::NoTakeover;
+
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Refusal {
     #[error("--lost: there is no store node named `{0}`")]
@@ -32,6 +34,11 @@ pub enum Refusal {
          directories and run this command again."
     )]
     OtherSite(String),
+    #[error(
+        "A takeover is not safe: {0}. Start the other node if you can. Otherwise add --restore to restore the \
+         cluster, after which new clients may have to wait for days; see what that does with --dry-run."
+    )]
+    NoTakeover(NoTakeover),
     #[error("This site has had a cluster, so clients may have leases. Omit --new-cluster.")]
     NotNew,
     #[error(

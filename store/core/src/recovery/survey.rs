@@ -1,6 +1,6 @@
 //! The store nodes, and what the frontends have reported to them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use leasehold_proto::v1;
 
@@ -35,6 +35,12 @@ impl Node {
             .members
             .iter()
             .filter(|member| member.role != "learner")
+    }
+
+    /// Counts learners too, and a node's incarnations as one.
+    pub fn is_one_of_two(&self) -> bool {
+        let names = self.info.members.iter().map(|member| &member.name);
+        names.collect::<BTreeSet<_>>().len() == 2 || self.voters().count() == 2
     }
 
     /// Whether `other` belongs to this node's cluster or to one that it replaced.
@@ -117,7 +123,9 @@ impl Survey {
     pub fn is_reverted(&self, options: &Options) -> bool {
         let has_unknown_leases = |leader: &Node| {
             let mut warnings = leader.status.coded_warnings.iter();
-            leader.status.data_loss.is_empty()
+            // Any client can cause the warning, so it must not turn a repeated command into another restore.
+            options.lost.is_empty()
+                && leader.status.data_loss.is_empty()
                 && warnings.any(|warning| warning.code() == v1::WarningCode::UnknownLeases)
                 // An override must not restart the wait.
                 && !(leader.is_waiting() && options.has_override())
@@ -125,9 +133,17 @@ impl Survey {
         options.reverted || self.is_split() || self.leader().is_some_and(has_unknown_leases)
     }
 
-    /// Whether two nodes have both taken over. Like a reverted store, each lacks leases that its sessions cannot know.
+    /// Whether two nodes of one cluster have committed different entries. Like a reverted store, each lacks leases that
+    /// its sessions cannot know.
     pub fn is_split(&self) -> bool {
-        self.nodes.iter().any(|node| !node.info.rival.is_empty())
+        self.nodes.iter().any(|node| self.has_forked(node))
+    }
+
+    /// A node that has bootstrapped a cluster of its own has a rival too, but that cluster's ID tells their sessions
+    /// apart.
+    pub fn has_forked(&self, node: &Node) -> bool {
+        let is_same_cluster = |rival: &Node| rival.state().cluster_id == node.state().cluster_id;
+        !node.info.rival.is_empty() && self.node(&node.info.rival).is_none_or(is_same_cluster)
     }
 
     pub fn missing_peers(&self) -> impl Iterator<Item = (&String, &String)> {
@@ -169,6 +185,7 @@ impl Survey {
     /// Whether the reachable nodes of `node`'s cluster are enough to elect a leader.
     pub fn can_elect(&self, node: &Node) -> bool {
         2 * self.intact_voters(node) > node.voters().count()
+            && !self.is_split()
             && self
                 .nodes
                 .iter()

@@ -15,10 +15,12 @@ pub struct Takeover {
 }
 
 /// Why the surviving log may lack committed entries.
-#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum NoTakeover {
-    #[error("no voter with data is waiting for a quorum")]
+    #[error("the surviving node is not a voter, so the other has committed entries without it")]
     NoSurvivor,
+    #[error("the store is running, and has lost data")]
+    Running,
     #[error(
         "the store has {0} voters, so the others may have committed entries without the survivor"
     )]
@@ -50,8 +52,8 @@ pub fn plan_takeover(
         .position(is_voter)
         .ok_or(NoTakeover::NoSurvivor)?;
     let node = &survey.nodes[survivor];
-    if survey.leader().is_some() || options.new_cluster {
-        return Err(NoTakeover::NoSurvivor);
+    if survey.leader().is_some() || survey.is_split() {
+        return Err(NoTakeover::Running);
     }
 
     let voters = node.voters().count();

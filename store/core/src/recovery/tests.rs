@@ -502,6 +502,37 @@ fn working_cluster_is_not_replaced_because_of_another_site() {
 
 // Covers R11.
 #[test]
+fn a_restore_never_stands_in_for_a_takeover() {
+    let mut taken_over = survey("L-", LOST, &[]);
+    taken_over.nodes[0].info.members[1].role = "learner".into();
+    taken_over.nodes[0].status.coded_warnings =
+        with_unknown_leases().nodes[0].status.coded_warnings.clone();
+    assert_eq!(
+        diagnose(&taken_over, &[], &lost("s2")),
+        Ok(Some(Plan::Nothing))
+    );
+
+    let mut learner = survey("d-", LOST, &[]);
+    learner.nodes[0].info.members[0].role = "learner".into();
+    let mut reverted = survey("d-", LOST, &[]);
+    reverted.nodes[0].info.is_membership_settled = true;
+    let unsettled = survey("d-", LOST, &[]);
+
+    for survey in [taken_over, learner, reverted, unsettled] {
+        let newer = [backup(LOST, 51)];
+        let plan = diagnose(&survey, &newer, &lost("s2"));
+        assert!(matches!(plan, Err(Refusal::NoTakeover(_))), "{plan:?}");
+
+        let restore = Options {
+            restore: true,
+            ..lost("s2")
+        };
+        assert_eq!(diagnose(&survey, &newer, &restore), Ok(None));
+    }
+}
+
+// Covers R11.
+#[test]
 fn files_of_a_restarted_frontend_name_the_lost_cluster() {
     let mut survey = survey("e", 0, &["fe-a"]);
     let hello = survey.nodes[0].info.hellos[0].hello.as_mut().unwrap();

@@ -15,14 +15,14 @@ use std::time::{Duration, Instant};
 
 use leasehold_proto::v1;
 use leasehold_proto::v1::raft_join_answer::Outcome;
+use leasehold_proto_grpc::tls::OWN_CERTIFICATE_REVOKED;
 use tonic::{Code, Status};
 
-use super::takeover;
 use crate::config::{Formation, NodeAddress};
 use crate::error::StartError;
 use crate::inner::Inner;
 use crate::network::probe::{ProbeResults, query_all};
-use crate::{metrics, startup};
+use crate::{metrics, standing, startup};
 
 /// How long a node that lists only itself waits for a call before bootstrapping. A leader retries at least once a
 /// second.
@@ -116,12 +116,8 @@ async fn watch_membership(inner: &Inner) {
             .iter()
             .any(|member| member.raft_id != inner.raft_id && !member.is_reachable());
         if status.role == metrics::NodeRole::Leader && has_missing_member {
-            // The missing members may have been restored as a new cluster, or have taken over this one.
-            for (_, response) in probe_others(inner).await {
-                if let Ok(response) = response {
-                    takeover::detect_split(inner, &response);
-                }
-            }
+            // The missing members may have been restored as a new cluster, or have committed other entries.
+            probe_others(inner).await;
         }
 
         // No leader contacts a node that was removed or replaced, so the node has to ask.
@@ -151,10 +147,26 @@ async fn watch_membership(inner: &Inner) {
     }
 }
 
-/// Probes all other nodes, and reports a cluster that has replaced this node's. Responses from other clusters become
-/// errors, since their memberships do not concern this node and their logs must never be mixed with its own.
-async fn probe_others(inner: &Inner) -> ProbeResults {
+/// A node that was removed while it was down cannot ask about that, because its certificate is refused.
+fn stop_if_revoked(inner: &Inner, responses: &ProbeResults) {
+    let mut errors = responses
+        .iter()
+        .filter_map(|(_, response)| response.as_ref().err());
+    if errors.any(|error| error.message().contains(OWN_CERTIFICATE_REVOKED)) {
+        inner.stop.trigger(
+            "this node was removed from the store or replaced, and its certificate is revoked; disable its \
+             service, or give it a new certificate",
+        );
+    }
+}
+
+/// Probes all other nodes, compares their logs with this one, and reports a cluster that has replaced this node's.
+/// Responses from other clusters become errors, since their memberships do not concern this node and their logs must
+/// never be mixed with its own.
+pub(super) async fn probe_others(inner: &Inner) -> ProbeResults {
     let mut responses = query_all(&inner.channels).await;
+    stop_if_revoked(inner, &responses);
+
     let own = inner.lineage().cluster_id;
     for (node, response) in &mut responses {
         let theirs = response
@@ -166,11 +178,25 @@ async fn probe_others(inner: &Inner) -> ProbeResults {
         if own != 0 && ![0, own].contains(&theirs.cluster_id) {
             *response = Err(Status::unavailable("it belongs to another cluster"));
             if theirs.predecessors.contains(&own) {
-                inner.successor.send_replace(Some((theirs, node.clone())));
+                inner
+                    .successor
+                    .send_replace(Some((theirs.clone(), node.clone())));
             }
+        }
+
+        if let Ok(response) = response
+            && let Some(position) = response.position
+            && (own != 0 && own == theirs.cluster_id || lists(response, inner.raft_id))
+        {
+            standing::hear(inner, &node.name, position).await;
         }
     }
     responses
+}
+
+fn lists(response: &v1::RaftProbeAnswer, raft_id: u64) -> bool {
+    let mut members = response.membership.iter().flat_map(|all| &all.members);
+    members.any(|member| member.raft_id == raft_id)
 }
 
 /// If `response` claims that `name` was removed, returns the leader, which alone can confirm that.
@@ -202,17 +228,8 @@ pub(crate) fn handle_stale_call(inner: &Inner, call: &v1::RaftCall) {
             .roster()
             .record_caller(&call.from_name, &call.from_address);
     } else if status.members.len() == 1 && inner.lineage().predecessors.is_empty() {
-        let caller = &call.from_name;
-        // Log reference: This node bootstrapped a separate cluster, but another cluster with the same name
-        // treats it as a member. Stop this node, empty its data directory, and list the existing members in
-        // its node file. If this node's cluster is the correct one, stop the node that is contacting it
-        // instead.
-        tracing::error!(
-            event = "second_cluster",
-            "this node bootstrapped a separate cluster, but {caller} is contacting it as a member of \
-             another. Stop this node, empty its data directory, and list {caller} in its node file. If this \
-             node's cluster is the correct one, stop {caller} instead"
-        );
+        // This node has lost its data and bootstrapped a cluster of its own.
+        standing::record_fork(inner, &call.from_name);
     }
 }
 
@@ -352,6 +369,10 @@ async fn join_existing(
 
 /// Sends a join request to the leader. An error is fatal for this node.
 async fn request_join(inner: &Inner, leader: &v1::RaftMember) -> Result<Round, String> {
+    if inner.is_stopping.load(Ordering::Relaxed) {
+        return Ok(Round::Progress);
+    }
+
     let leader = NodeAddress {
         name: leader.name.clone(),
         address: leader.address.clone(),

@@ -80,6 +80,7 @@ impl Peer {
             from_address: self.channels.inner.address.clone(),
             slowest_write_ms: self.channels.inner.scaler.slowest_ms(),
             release: VERSION.to_owned(),
+            position: Some(self.channels.election().position),
         }
     }
 

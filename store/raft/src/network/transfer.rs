@@ -123,9 +123,9 @@ pub(crate) struct Incoming {
 }
 
 /// Receives a snapshot. `check` authorises the call in its header.
-pub(crate) async fn receive(
+pub(crate) async fn receive<F: Future<Output = Result<(), Status>>>(
     mut chunks: impl Stream<Item = Result<v1::RaftSnapshotChunk, Status>> + Unpin,
-    check: impl FnOnce(Option<&v1::RaftCall>) -> Result<(), Status>,
+    check: impl FnOnce(Option<v1::RaftCall>) -> F,
     dir: &DataDir,
     limits: DiskLimits,
     stop: &Stop,
@@ -134,7 +134,7 @@ pub(crate) async fn receive(
     let Part::Header(header) = next(&mut chunks, &mut number).await? else {
         return Err(bad("missing header"));
     };
-    check(header.call.as_ref())?;
+    check(header.call).await?;
 
     let vote = codec::vote_from(header.ballot.as_ref()).map_err(damaged)?;
     let last_membership =

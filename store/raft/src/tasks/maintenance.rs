@@ -9,15 +9,15 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-use leasehold_proto_grpc::tls::{OWN_CERTIFICATE_REVOKED, prefetch};
+use leasehold_proto_grpc::tls::prefetch;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::{ChangeMembers, ServerState};
 
 use super::reachability::{LeaderMonitor, PeerMonitor};
-use crate::clock;
 use crate::inner::Inner;
 use crate::membership::commit::{commit_change, update_roster};
 use crate::metrics::{self, NodeMetrics, NodeRole};
+use crate::{clock, standing};
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 /// Delay before retrying a leadership transfer.
@@ -27,20 +27,6 @@ const LIVENESS_WINDOW: Duration = Duration::from_secs(1);
 
 fn is_recent(seen_ago: Option<Duration>) -> bool {
     seen_ago.is_some_and(|ago| ago < clock::real(LIVENESS_WINDOW))
-}
-
-/// A node that was removed while it was down cannot ask about that, because its certificate is refused.
-fn stop_if_revoked(inner: &Inner) {
-    let failures = inner.channels.failures();
-    if failures
-        .values()
-        .any(|why| why.contains(OWN_CERTIFICATE_REVOKED))
-    {
-        inner.stop.trigger(
-            "this node was removed from the store or replaced, and its certificate is revoked; disable its \
-             service, or give it a new certificate",
-        );
-    }
 }
 
 /// Runs until the node stops.
@@ -81,9 +67,6 @@ pub(crate) async fn run(inner: Arc<Inner>) {
                 inner
                     .leader_lost
                     .store(leader_monitor.is_lost(Instant::now()), Ordering::Relaxed);
-                if leader_monitor.is_down() {
-                    stop_if_revoked(&inner);
-                }
             }
             continue;
         }
@@ -107,7 +90,10 @@ pub(crate) async fn run(inner: Arc<Inner>) {
 pub(crate) fn update_election(inner: &Inner, status: &NodeMetrics) {
     let voters = status.members.iter().filter(|member| member.voter);
     let committed = status.committed.max(status.applied).unwrap_or(0);
+    let position = standing::own_position(inner);
+
     let mut election = inner.channels.election();
+    election.position = position;
     election.record_own(
         voters
             .map(|voter| (voter.raft_id, voter.node.name.clone()))

@@ -212,11 +212,6 @@ impl LeaderMonitor {
         }
     }
 
-    /// Whether the loss of the leader has lasted long enough to be logged.
-    pub(crate) fn is_down(&self) -> bool {
-        self.logged_at.is_some()
-    }
-
     /// Whether contact with the last known leader has timed out.
     pub(crate) fn is_lost(&self, at: Instant) -> bool {
         self.last_seen.is_some_and(|last_seen| {

@@ -5,7 +5,7 @@ use std::fs;
 use std::time::Duration;
 
 use leasehold_proto::v1;
-use leasehold_store_raft::NodeRole;
+use leasehold_store_raft::{Change, NodeRole};
 
 use super::leadership::grants_transfer;
 use super::members::{call, until_connected};
@@ -52,11 +52,11 @@ async fn block(cluster: &mut Cluster, committed: u64) {
     cluster.launch("b").await;
     cluster.nodes["b"]
         .node
-        .record_witness("fe-a", committed, BTreeSet::new());
+        .record_frontend("fe-a", committed, BTreeSet::new());
     cluster.launch("c").await;
     cluster.nodes["c"]
         .node
-        .record_witness("fe-b", 0, BTreeSet::new());
+        .record_frontend("fe-b", 0, BTreeSet::new());
     for running in cluster.nodes.values() {
         running
             .until("a blocked election", |running| {
@@ -170,9 +170,9 @@ async fn entries_that_no_node_has_do_not_block_elections() {
 
 // Covers R11.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn a_node_stops_if_the_others_have_overwritten_its_committed_entries() {
+async fn the_leader_and_a_node_with_other_committed_entries_find_the_fork() {
     let (mut cluster, _) = only_a_is_current().await;
-    // Without a witness, nothing reveals the loss. Elect until the term is above that of `a`.
+    // Without a frontend, nothing reveals the loss. Elect until the term is above that of `a`.
     cluster.launch("a").await;
     let term = cluster.nodes["a"].metrics().term;
     cluster.halt("a").await;
@@ -190,8 +190,105 @@ async fn a_node_stops_if_the_others_have_overwritten_its_committed_entries() {
         tokio::time::sleep(Duration::from_millis(200)).await;
     }
     cluster.propose(2).await;
+    let leader = cluster.leader().await;
     cluster.launch("a").await;
-    expect_stop(&cluster, "a", "the leader has lost").await;
+    expect_fork(&cluster, ["a", &leader]).await;
+    assert_eq!(*cluster.nodes["a"].node.stopped().borrow(), None);
+    cluster.stop().await;
+}
+
+async fn expect_fork(cluster: &Cluster, names: [&str; 2]) {
+    for name in names {
+        cluster.nodes[name]
+            .until("the fork", |running| running.node.rival().is_some())
+            .await;
+    }
+}
+
+/// Returns a cluster of `a` and `b` with 10 payloads. `a` is stopped, and reverted to when it was the only voter.
+async fn reverted_to_lone_voter(knows_learner: bool) -> Cluster {
+    let mut cluster = Cluster::start(&["a", "b"]).await;
+    cluster.propose(0).await;
+    cluster.converged(1).await;
+    assert!(cluster.nodes["b"].node.give_up_vote().await);
+    cluster.halt("b").await;
+
+    if !knows_learner {
+        cluster.complete(&Change::Remove("b".into())).await;
+        fs::remove_dir_all(cluster.data_dir("b")).unwrap();
+    }
+    take_copy(&mut cluster, "a").await;
+
+    cluster.launch("b").await;
+    if !knows_learner {
+        let address = cluster.config("b").own_address().unwrap().clone();
+        cluster.complete(&Change::Add(address)).await;
+        cluster.complete(&Change::Promote("b".into())).await;
+    }
+    cluster.wait_for_voters(&["a", "b"]).await;
+    for n in 1..10 {
+        cluster.propose(n).await;
+    }
+    cluster.converged(10).await;
+
+    cluster.halt("a").await;
+    put_back(&cluster, "a");
+    cluster
+}
+
+// Covers R11.
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn a_node_that_is_reverted_to_being_the_only_voter_catches_up() {
+    for knows_learner in [false, true] {
+        let mut cluster = reverted_to_lone_voter(knows_learner).await;
+        cluster.launch("a").await;
+        cluster.converged(10).await;
+        cluster.propose(10).await;
+        cluster.converged(11).await;
+        assert!(cluster.nodes.values().all(|it| it.node.rival().is_none()));
+        cluster.stop().await;
+    }
+}
+
+// Covers R11.
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn a_reverted_lone_voter_that_has_led_finds_the_fork_and_both_keep_their_data() {
+    let mut cluster = reverted_to_lone_voter(true).await;
+    cluster.halt("b").await;
+    cluster.launch("a").await;
+    cluster.propose(1).await;
+
+    cluster.launch("b").await;
+    expect_fork(&cluster, ["a", "b"]).await;
+    assert_eq!(["a", "b"].map(|name| cluster.nodes[name].total()), [2, 10]);
+    cluster.stop().await;
+}
+
+/// If one entry removed it, that node could still take over.
+// Covers R11.
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn one_of_two_voters_cannot_continue_alone_unless_the_other_knows() {
+    let cluster = Cluster::start(&["a", "b"]).await;
+    cluster.propose(0).await;
+    let leader = cluster.leader().await;
+    let other = cluster.follower(&leader);
+    let pair = cluster.nodes[&other].node.pair().unwrap();
+
+    // A forged request stands for one whose sender is cut off just afterwards.
+    cluster.network.cut(&leader, &other);
+    let request = v1::RaftDemoteRequest {
+        cluster: "berlin".into(),
+        name: other.clone(),
+        raft_id: cluster.nodes[&other].node.raft_id(),
+    };
+    let mut client = until_connected(&pair.partner.address).await;
+    assert!(client.demote(request).await.is_err());
+
+    let node = &cluster.nodes[&leader].node;
+    assert_ne!(node.settled_voters(), BTreeSet::from([node.raft_id()]));
+    cluster.network.heal();
+    cluster.wait_for_voters(&["a", "b"]).await;
+    cluster.propose(1).await;
     cluster.stop().await;
 }
 

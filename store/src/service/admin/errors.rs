@@ -15,8 +15,8 @@ use crate::service::redirect::not_leader;
 
 pub(super) fn split_brain(rival: &str) -> String {
     format!(
-        "this store node and {rival} have both taken over, so addresses may have been assigned twice. Both refuse \
-         frontends. Leave the frontends running and run `leasehold recover`"
+        "this store node and {rival} have committed different entries, so addresses may have been assigned twice, and \
+         frontends are refused. Leave the frontends running and run `leasehold recover`"
     )
 }
 

@@ -8,3 +8,4 @@ mod provider;
 mod sabotage;
 mod simulation;
 mod soak;
+mod witness;

@@ -17,13 +17,7 @@ impl Site {
     pub(super) fn join_stores(&mut self) {
         let token = self.token("--role store --uses 2");
         for name in ["store-2", "store-3"] {
-            let address = free_address();
-            let http = free_address();
-            self.try_run(&format!(
-                "join {token} --dir {name} --address {address} --http {http}"
-            ))
-            .unwrap();
-            self.start(name, &[]);
+            self.join_store(&token, name);
         }
         for name in ["store-2", "store-3"] {
             self.wait_until_voter(name);
@@ -41,6 +35,16 @@ impl Site {
                 .get("/")
                 .expect(200);
         }
+    }
+
+    pub(super) fn join_store(&mut self, token: &str, name: &str) {
+        let address = free_address();
+        let http = free_address();
+        self.try_run(&format!(
+            "join {token} --dir {name} --address {address} --http {http}"
+        ))
+        .unwrap();
+        self.start(name, &[]);
     }
 
     pub(super) fn wait_until_voter(&self, name: &str) {
@@ -231,7 +235,12 @@ fn joined_site_is_recovered_from_the_first_machines_configuration() {
         site.wait_logged("store-1", "the store node is up");
         site.try_run("recover -c admin.toml --yes --lost store-2,store-3")
             .unwrap();
-        site.join_stores();
+
+        // The lost machines' certificates are still valid, so their names are given only to a token that asks for them.
+        for name in ["store-2", "store-3"] {
+            site.join_store(&site.token(&format!("--role store --name {name}")), name);
+            site.wait_until_voter(name);
+        }
     });
 }
 

@@ -12,14 +12,18 @@ use super::site::{Site, free_address, until};
 use crate::site::{TIMEOUT, check_contains};
 
 /// The names of a machine's store node and frontend.
-type Machine = [&'static str; 2];
+pub(super) type Machine = [&'static str; 2];
 
-const FIRST: Machine = ["store-1", "fe-a"];
-const SECOND: Machine = ["store-2", "fe-b"];
+pub(super) const FIRST: Machine = ["store-1", "fe-a"];
+pub(super) const SECOND: Machine = ["store-2", "fe-b"];
 
 impl Site {
     fn two_machines() -> Self {
-        let mut site = Self::single();
+        Self::single().with_second_machine()
+    }
+
+    pub(super) fn with_second_machine(self) -> Self {
+        let mut site = self;
         let token = site.token("--role store");
         let address = free_address();
         site.try_run(&format!(
@@ -34,13 +38,13 @@ impl Site {
         site
     }
 
-    fn fail(&mut self, machine: Machine) {
+    pub(super) fn fail(&mut self, machine: Machine) {
         for name in machine.iter() {
             self.kill(name);
         }
     }
 
-    fn boot(&mut self, machine: Machine) {
+    pub(super) fn boot(&mut self, machine: Machine) {
         for name in machine.iter() {
             self.start(name, &[]);
         }
@@ -51,7 +55,7 @@ impl Site {
             .unwrap()
     }
 
-    fn lease_to_new_clients(&self, seed: u64) -> Vec<String> {
+    pub(super) fn lease_to_new_clients(&self, seed: u64) -> Vec<String> {
         let plan = Plan {
             seed,
             duration: Duration::from_secs(1),
@@ -69,7 +73,7 @@ impl Site {
         leases
     }
 
-    fn expect_recorded(&self, leases: &[String]) {
+    pub(super) fn expect_recorded(&self, leases: &[String]) {
         for lease in leases {
             until(lease, || {
                 check_contains(
@@ -115,7 +119,7 @@ impl Site {
         self.expect_full_service();
     }
 
-    fn expect_full_service(&self) {
+    pub(super) fn expect_full_service(&self) {
         until("a healthy cluster", || {
             self.try_run("status --check -c admin.toml").map(drop)
         });
@@ -274,7 +278,7 @@ fn a_takeover_on_both_machines_is_detected_and_keeps_the_data_of_both() {
     site.kill(SECOND[1]);
     site.start(FIRST[0], &[]);
     for [node, _] in [FIRST, SECOND] {
-        site.wait_logged(node, "has taken over too");
+        site.wait_logged(node, "have committed different entries");
     }
     let status = leasehold_tests::released::admin(
         &binary(),
@@ -284,7 +288,7 @@ fn a_takeover_on_both_machines_is_detected_and_keeps_the_data_of_both() {
     assert!(!status.status.success());
     check_contains(
         String::from_utf8([status.stdout, status.stderr].concat()).unwrap(),
-        "have both taken over",
+        "have committed different entries",
     )
     .unwrap();
 
@@ -294,11 +298,11 @@ fn a_takeover_on_both_machines_is_detected_and_keeps_the_data_of_both() {
         let hosts = site.try_run("hosts --stale -c admin.toml").unwrap();
         check_contains(hosts, &format!("only-on-{node}")).unwrap();
         site.start(other, &[]);
-        site.wait_logged(other, "has taken over too");
+        site.wait_logged(other, "have committed different entries");
     }
 
     let report = site.try_run("recover -c admin.toml --yes").unwrap();
-    check_contains(report, "Two nodes have both taken over").unwrap();
+    check_contains(report, "Two nodes have committed different entries").unwrap();
     site.expect_members(&["store-1", "store-2"]);
     for [node, frontend] in [FIRST, SECOND] {
         site.wait_logged(node, "data was set aside");
@@ -306,4 +310,25 @@ fn a_takeover_on_both_machines_is_detected_and_keeps_the_data_of_both() {
         site.wait_serving(frontend);
     }
     site.expect_recorded(&leases);
+}
+
+// Covers R11.
+#[test]
+#[ignore = "suite: failures"]
+fn a_replaced_machine_that_is_started_again_exits() {
+    let mut site = Site::two_machines();
+    site.fail(SECOND);
+    site.take_over_from(SECOND);
+    until("the replacement", || {
+        site.try_run("replace-machine store-2 fe-b --i-made-sure -c admin.toml")
+            .map(drop)
+    });
+
+    site.start(SECOND[0], &[]);
+    assert_ne!(site.wait_exit(SECOND[0]), Some(0));
+    check_contains(
+        site.log(SECOND[0]),
+        "was removed from the store or replaced",
+    )
+    .unwrap();
 }

@@ -1,4 +1,4 @@
-//! Combines the leases of two nodes that have both taken over, for a restore (docs/design/safety.md#takeover).
+//! Combines the leases of two nodes that have committed different entries, for a restore (docs/design/safety.md#takeover).
 //!
 //! Restored leases are unconfirmed, and their pools wait in full. An added lease therefore only lets its client renew.
 

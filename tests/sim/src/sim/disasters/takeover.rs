@@ -7,7 +7,7 @@ use crate::sim::frontend::MachineFault;
 use crate::sim::plan::{Flavour, Plan, Step};
 use crate::sim::sabotage::Sabotage;
 use crate::sim::world::{World, trace};
-use leasehold_store_core::recovery::{self, Options, diagnose};
+use leasehold_store_core::recovery::{self, Options, Refusal, diagnose};
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 
@@ -129,7 +129,7 @@ impl Plan {
 }
 
 impl World {
-    /// Takes over or restores, as the planner decides.
+    /// Takes over, or restores if the planner refuses that.
     pub(super) fn declare_others_lost(&mut self, survivor: usize) {
         let node = &self.store.nodes[survivor];
         // The operator never takes over on both.
@@ -156,7 +156,7 @@ impl World {
         };
         match diagnose(&survey, &[], &options) {
             Ok(Some(recovery::Plan::TakeOver(_))) => self.take_over(survivor),
-            Ok(None) if self.plan.disasters.loses_data => {
+            Ok(None) | Err(Refusal::NoTakeover(_)) if self.plan.disasters.loses_data => {
                 self.strike(Disaster::MajorityLost { survivor })
             }
             other => self.fail(format!("`recover --lost` does not take over: {other:?}")),

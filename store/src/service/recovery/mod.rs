@@ -2,6 +2,8 @@
 //!
 //! The client decides what to restore. The node checks only that the plan is valid and based on its current state.
 
+mod takeover;
+
 use std::collections::BTreeSet;
 use std::fmt::Display;
 use std::sync::Arc;
@@ -31,6 +33,7 @@ use super::hellos::Hellos;
 use crate::config::StoreConfig;
 use crate::plans::{Plans, export_of};
 use crate::replica::Replica;
+use crate::witness::{WitnessError, WitnessTask};
 use crate::{clock, export, first_start};
 
 /// How long a quorum may take to confirm this node's leadership.
@@ -49,6 +52,7 @@ pub(crate) struct RecoveryService {
     config: StoreConfig,
     hellos: Arc<Hellos>,
     memory: Arc<Memory>,
+    pub(crate) witness: Option<Arc<WitnessTask>>,
     /// Whether the node was started with permission to bootstrap a cluster.
     forms_cluster: bool,
     plans: Plans,
@@ -65,8 +69,10 @@ impl RecoveryService {
         hellos: Arc<Hellos>,
         memory: Arc<Memory>,
         forms_cluster: bool,
-    ) -> Self {
-        Self {
+    ) -> Result<Self, WitnessError> {
+        let open = |witness| WitnessTask::open(witness, config, &node).map(Arc::new);
+        Ok(Self {
+            witness: config.witness.as_ref().map(open).transpose()?,
             node,
             config: config.clone(),
             hellos,
@@ -76,7 +82,7 @@ impl RecoveryService {
             busy: Mutex::new(()),
             restart: Notify::new(),
             started: Instant::now(),
-        }
+        })
     }
 
     /// Returns when the node must restart, with a new plan or for a takeover.
@@ -88,6 +94,7 @@ impl RecoveryService {
         tokio::select! {
             () = self.restart.notified() => Ok(()),
             result = follow => result,
+            () = self.take_over_when_needed() => Ok(()),
         }
     }
 
@@ -163,21 +170,51 @@ impl RecoveryService {
             )
     }
 
-    /// Returns whether the takeover is complete.
-    async fn advance_takeover(&self, request: v1::TakeOverRequest) -> Result<bool, Status> {
-        // The other node may have returned, before the takeover or after it.
-        if self.is_confirmed_leader().await {
-            // Until the leader's task has started, this call would be missing from the audit log.
-            return Ok(self.node.replica().lock().manager.is_leading());
-        }
+    async fn describe(&self) -> Result<v1::InspectAnswer, Status> {
+        let is_leader = self.is_confirmed_leader().await;
+        // Read the plan first, so that a node that has just finished it is not reported as empty.
+        let plan = self.plans.latest().map_err(|e| self.failed(e))?;
+        let state = self.state();
+        let metrics = self.node.metrics_now();
+        let predecessors = self.node.replica().lock().lineage().predecessors;
+        let restored_index = self.node.replica().lock().machine.restored_index().0;
+        let history = self.node.replica().lock().history.clone();
 
-        if self.node.settled_voters().contains(&request.lost_raft_id) {
-            self.node
-                .prepare_takeover(request.lost_raft_id, request.last_index)
-                .map_err(|error| Status::aborted(error.to_string()))?;
-            self.restart.notify_one();
-        }
-        Ok(false)
+        Ok(v1::InspectAnswer {
+            name: self.config.name.clone(),
+            cluster: self.config.cluster.clone(),
+            address: self.config.advertise.clone(),
+            state: Some(v1::NodeState { is_leader, ..state }),
+            members: view::store_nodes(&metrics, &self.node.processes()),
+            listed: listed(&self.config),
+            plan: plan.filter(|plan| plan.cluster_id != state.cluster_id),
+            exports: self.plans.exports(),
+            hellos: self.hellos.list(),
+            uptime_ms: self
+                .started
+                .elapsed()
+                .as_millis()
+                .try_into()
+                .unwrap_or(u64::MAX),
+            predecessors,
+            restored_index,
+            is_membership_settled: !self.node.settled_voters().is_empty(),
+            rival: metrics.rival.clone().unwrap_or_default(),
+            bootstraps: self.config.bootstrap || self.config.restore.is_some(),
+            credentials_saved_unix_ms: self.memory.saved_unix_ms().unwrap_or(0),
+            has_witness: self.witness.is_some(),
+            keeps_history: history.is_some(),
+            history: history.map_or_else(Vec::new, |history| history.recorded(clock::unix_ms())),
+            first_start: self.forms_cluster
+                && !self.config.bootstrap
+                && self.config.restore.is_none(),
+            had_cluster: first_start::had_cluster(&self.config),
+            election_blocked: metrics
+                .blocked
+                .as_ref()
+                .map(ToString::to_string)
+                .unwrap_or_default(),
+        })
     }
 
     fn audited<T>(&self, request: &Request<T>, subject: &str) -> Result<AuditedCall, Status> {
@@ -390,49 +427,7 @@ impl Recovery for RecoveryService {
 
     async fn inspect(&self, request: Request<v1::InspectRequest>) -> RpcResult<v1::InspectAnswer> {
         authorize(self.node.replica(), &request, &[Role::Admin], "")?;
-        let is_leader = self.is_confirmed_leader().await;
-        // Read the plan first, so that a node that has just finished it is not reported as empty.
-        let plan = self.plans.latest().map_err(|e| self.failed(e))?;
-        let state = self.state();
-        let metrics = self.node.metrics_now();
-        let predecessors = self.node.replica().lock().lineage().predecessors;
-        let restored_index = self.node.replica().lock().machine.restored_index().0;
-        let history = self.node.replica().lock().history.clone();
-
-        Ok(Response::new(v1::InspectAnswer {
-            name: self.config.name.clone(),
-            cluster: self.config.cluster.clone(),
-            address: self.config.advertise.clone(),
-            state: Some(v1::NodeState { is_leader, ..state }),
-            members: view::store_nodes(&metrics, &self.node.processes()),
-            listed: listed(&self.config),
-            plan: plan.filter(|plan| plan.cluster_id != state.cluster_id),
-            exports: self.plans.exports(),
-            hellos: self.hellos.list(),
-            uptime_ms: self
-                .started
-                .elapsed()
-                .as_millis()
-                .try_into()
-                .unwrap_or(u64::MAX),
-            predecessors,
-            restored_index,
-            is_membership_settled: !self.node.settled_voters().is_empty(),
-            rival: metrics.rival.clone().unwrap_or_default(),
-            bootstraps: self.config.bootstrap || self.config.restore.is_some(),
-            credentials_saved_unix_ms: self.memory.saved_unix_ms().unwrap_or(0),
-            keeps_history: history.is_some(),
-            history: history.map_or_else(Vec::new, |history| history.recorded(clock::unix_ms())),
-            first_start: self.forms_cluster
-                && !self.config.bootstrap
-                && self.config.restore.is_none(),
-            had_cluster: first_start::had_cluster(&self.config),
-            election_blocked: metrics
-                .blocked
-                .as_ref()
-                .map(ToString::to_string)
-                .unwrap_or_default(),
-        }))
+        self.describe().await.map(Response::new)
     }
 
     async fn download_export(
