@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv6Addr;
+use std::ops::Range;
 use std::time::{Duration, Instant};
 
 use anyhow::Result;
@@ -22,7 +23,7 @@ pub(super) enum Group {
 }
 
 impl Group {
-    pub(super) fn numbers(self) -> std::ops::Range<u8> {
+    pub(super) fn numbers(self) -> Range<u8> {
         self as u8 * GROUP_SIZE..(self as u8 + 1) * GROUP_SIZE
     }
 }
@@ -63,20 +64,41 @@ impl Clients {
         all
     }
 
+    pub(super) fn duplicates(&self) -> usize {
+        let leases = self.leases();
+        let distinct: BTreeSet<_> = leases.iter().map(|(_, lease)| lease).collect();
+        leases.len() - distinct.len()
+    }
+
+    /// From now on, the relay reaches only these machines.
+    pub(super) fn reach(&mut self, lab: &Lab, sides: &[Side]) {
+        self.relay.set_servers(lab, sides);
+    }
+
     /// Returns when the last router of each group had both its leases.
     pub(super) fn serve(
         &mut self,
         groups: &[Group],
         timeout: Duration,
     ) -> Result<Vec<Option<Duration>>> {
+        let numbers: Vec<_> = groups.iter().map(|group| group.numbers()).collect();
+        self.serve_numbers(&numbers, timeout)
+    }
+
+    /// Routers with numbers beyond the groups are new.
+    pub(super) fn serve_numbers(
+        &mut self,
+        groups: &[Range<u8>],
+        timeout: Duration,
+    ) -> Result<Vec<Option<Duration>>> {
         self.round += 1;
         let mut pending = BTreeMap::new();
         for group in groups {
-            for number in group.numbers() {
+            for number in group.clone() {
                 let held = self
                     .bound
                     .get(&number)
-                    .filter(|_| *group == Group::Renewing);
+                    .filter(|_| Group::Renewing.numbers().contains(&number));
                 let kind = if held.is_some() {
                     kind::RENEW
                 } else {
@@ -101,7 +123,7 @@ impl Clients {
                 self.handle(response, &mut pending)?;
             }
             for (group, wait) in groups.iter().zip(&mut waits) {
-                if pending.range(group.numbers()).next().is_none() {
+                if pending.range(group.clone()).next().is_none() {
                     wait.get_or_insert(started.elapsed());
                 }
             }

@@ -1,7 +1,7 @@
 //! A machine with its own network namespace and disk.
 
 use std::ffi::OsString;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::Result;
@@ -34,6 +34,14 @@ impl<'lab> Machine<'lab> {
 
     pub(super) fn node(&self) -> Node {
         Node::Frontend(self.side)
+    }
+
+    /// The names of its store node and frontend.
+    pub(super) fn names(&self) -> [&'static str; 2] {
+        match self.side {
+            Side::A => ["store-1", "fe-a"],
+            Side::B => ["store-2", "fe-b"],
+        }
     }
 
     /// Runs a script on the disk. `$0` is the Leasehold binary.
@@ -73,6 +81,31 @@ impl<'lab> Machine<'lab> {
         self.lab.cut(self.node(), "eth1")?;
         self.services.clear();
         Ok(())
+    }
+
+    /// Copies the disk as a hypervisor would, while the machine is paused.
+    pub(super) fn save_image(&mut self, image: &Path) -> Result<()> {
+        self.signal_all(Signal::SIGSTOP);
+        let copied = self.run(&format!("cp -a . '{}'", image.display()));
+        self.signal_all(Signal::SIGCONT);
+        copied.map(drop)
+    }
+
+    fn signal_all(&mut self, signal: Signal) {
+        for service in &mut self.services {
+            // A service may have exited.
+            let _ = service.signal(signal);
+        }
+    }
+
+    /// Replaces the disk's contents with an image, or with nothing. The services stay stopped.
+    pub(super) fn load_image(&mut self, image: Option<&Path>) -> Result<()> {
+        self.services.clear();
+        self.disk.wipe(&self.dir)?;
+        if let Some(image) = image {
+            self.run(&format!("cp -a '{}/.' .", image.display()))?;
+        }
+        self.power_cycle()
     }
 
     /// Neither server syncs a lease before its Reply, so the power fails after the kernel's next writeback.

@@ -1,12 +1,13 @@
-//! How long clients wait after the operator's command when one of two machines is lost, for Leasehold and for Kea
+//! How long clients wait when one of two machines is lost, for Leasehold and for Kea
 //! (docs/design/performance.md#losing-one-of-two-machines). The times are printed, not checked.
 
 mod clients;
 mod machine;
 mod name_servers;
+mod nemesis;
 mod servers;
+mod unattended;
 
-use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
@@ -14,7 +15,7 @@ use leasehold_tests::netns::{Lab, Side, in_lab};
 
 use clients::{Clients, Group};
 use machine::Machine;
-use servers::Server;
+use servers::{Failover, Server};
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 /// How long new clients try to get leases between the failure and the command.
@@ -29,7 +30,7 @@ enum Survivor {
 
 fn lose_machine(lab: &Lab, server: Server, lost_side: Side, fate: Survivor) -> Result<()> {
     let mut machines = [Machine::new(lab, Side::A)?, Machine::new(lab, Side::B)?];
-    server.set_up(&mut machines)?;
+    server.set_up(&mut machines, Failover::Operator)?;
     if lost_side == Side::B {
         machines.reverse();
     }
@@ -73,12 +74,7 @@ fn lose_machine(lab: &Lab, server: Server, lost_side: Side, fate: Survivor) -> R
 
     let after = clients.leases();
     let renumbered = before.difference(&after).count();
-    let duplicates = after.len()
-        - after
-            .iter()
-            .map(|(_, lease)| lease)
-            .collect::<BTreeSet<_>>()
-            .len();
+    let duplicates = clients.duplicates();
     let mut row = format!(
         "{server:?}, {lost_side:?} lost, survivor {fate:?}: served before the command {served_in_outage}"
     );

@@ -13,7 +13,8 @@ use serde_json::{Value, json};
 use super::clients::{Group, reservation};
 use super::machine::Machine;
 
-const LOCK_ON_DISK: &str = r#"sed -i '/^\[frontend\]/a lock_file = "lock"' frontend.toml"#;
+pub(super) const LOCK_ON_DISK: &str =
+    r#"sed -i '/^\[frontend\]/a lock_file = "lock"' frontend.toml"#;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Server {
@@ -21,16 +22,26 @@ pub(super) enum Server {
     Kea,
 }
 
+/// Who decides that the other machine is lost.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Failover {
+    Operator,
+    /// Leasehold has a witness. Kea waits for as few clients as its manual allows, and otherwise has its defaults.
+    Automatic,
+}
+
 impl Server {
-    pub(super) fn set_up(self, machines: &mut [Machine<'_>; 2]) -> Result<()> {
+    pub(super) fn set_up(self, machines: &mut [Machine<'_>; 2], failover: Failover) -> Result<()> {
         if self == Self::Leasehold {
-            return set_up_leasehold(machines);
+            let [first, second] = machines;
+            start_first_machine(first, failover, "hashed")?;
+            return add_second_machine(first, second, failover);
         }
 
         for machine in machines.iter_mut() {
             machine.run(&format!(
                 "chmod 750 .; echo '{}' >kea.conf",
-                kea_config(machine)?
+                kea_config(machine, failover)?
             ))?;
             self.start(machine)?;
         }
@@ -96,13 +107,17 @@ impl Server {
     }
 }
 
-fn start_service(machine: &mut Machine<'_>, role: &str) -> Result<()> {
+pub(super) fn start_service(machine: &mut Machine<'_>, role: &str) -> Result<()> {
     let service = machine.spawn(&format!("$0 {role} -c {role}.toml"), &[])?;
     machine.services.push(service);
     Ok(())
 }
 
-fn set_up_leasehold([first, second]: &mut [Machine<'_>; 2]) -> Result<()> {
+pub(super) fn start_first_machine(
+    first: &mut Machine<'_>,
+    failover: Failover,
+    allocator: &str,
+) -> Result<()> {
     let mut hosts = String::new();
     for [duid, address, prefix] in Group::Reserved.numbers().map(reservation) {
         writeln!(
@@ -112,12 +127,28 @@ fn set_up_leasehold([first, second]: &mut [Machine<'_>; 2]) -> Result<()> {
     }
     first.run(&format!(
         "$0 init --dir . --address {} --prefix 2001:db8:2::/64 --relay-interface eth0 --delegate 2001:db8:f000::/36; \
-         {LOCK_ON_DISK}; echo '{hosts}' >>network.toml",
+         {LOCK_ON_DISK}; echo '{hosts}' >>network.toml; \
+         sed -i 's/delegated_length = 56/&, allocator = \"{allocator}\"/' network.toml",
         first.lab.store_address(first.node())?
     ))?;
-    Server::Leasehold.start(first)?;
-    first.run("$0 network apply network.toml -c admin.toml")?;
+    if failover == Failover::Automatic {
+        let witness = first.lab.dir().join("witness");
+        first.run(&format!(
+            "echo '[witness]\nlocation = {witness:?}' >>store.toml"
+        ))?;
+    }
 
+    Server::Leasehold.start(first)?;
+    first
+        .run("$0 network apply network.toml -c admin.toml")
+        .map(drop)
+}
+
+pub(super) fn add_second_machine(
+    first: &Machine<'_>,
+    second: &mut Machine<'_>,
+    failover: Failover,
+) -> Result<()> {
     for (role, options) in [("store", ""), ("frontend", "--relay-interface eth0")] {
         let token = first.run(&format!(
             "$0 token create --role {role} -c admin.toml | grep ^lh1-"
@@ -130,12 +161,21 @@ fn set_up_leasehold([first, second]: &mut [Machine<'_>; 2]) -> Result<()> {
     second.services[0].wait_output("has joined the cluster", TIMEOUT)?;
     second.services[1].wait_output("leases_loaded", TIMEOUT)?;
     wait_until("a healthy pair", TIMEOUT, || {
-        Ok(second.run("$0 status --check -c admin.toml").ok().map(drop))
+        Ok(is_healthy_pair(second, failover).then_some(()))
+    })
+}
+
+/// Whether both nodes vote, and have confirmed their witness if they have one.
+pub(super) fn is_healthy_pair(machine: &Machine<'_>, failover: Failover) -> bool {
+    let report = machine.run("$0 status --check -c admin.toml; $0 nodes -c admin.toml");
+    report.is_ok_and(|report| {
+        report.contains("follower")
+            && report.contains("loses quorum") == (failover == Failover::Operator)
     })
 }
 
 /// Hot standby with lease files. Both servers have one DUID, so that either answers a Renew.
-fn kea_config(machine: &Machine<'_>) -> Result<Value> {
+fn kea_config(machine: &Machine<'_>, failover: Failover) -> Result<Value> {
     let mut peers = Vec::new();
     for (side, role) in [(Side::A, "primary"), (Side::B, "standby")] {
         let url = format!(
@@ -144,7 +184,10 @@ fn kea_config(machine: &Machine<'_>) -> Result<Value> {
         );
         peers.push(json!({ "name": format!("{side:?}"), "role": role, "url": url }));
     }
-    let pair = json!({ "this-server-name": format!("{:?}", machine.side), "mode": "hot-standby", "peers": peers });
+    let mut pair = json!({ "this-server-name": format!("{:?}", machine.side), "mode": "hot-standby", "peers": peers });
+    if failover == Failover::Automatic {
+        pair["max-unacked-clients"] = 0.into();
+    }
 
     let mut reservations = Vec::new();
     for [duid, address, prefix] in Group::Reserved.numbers().map(reservation) {
