@@ -139,7 +139,7 @@ impl<'lab> Trial<'lab> {
             }
             let nodes = survivor.run("$0 nodes -c admin.toml");
             Ok(nodes
-                .is_ok_and(|nodes| nodes.contains("learner"))
+                .is_ok_and(|nodes| nodes.contains("learner") && !nodes.contains("no leader"))
                 .then_some(()))
         })
     }
@@ -148,7 +148,7 @@ impl<'lab> Trial<'lab> {
         self.take_over_from(at)?;
         let names = self.machines[at].names().join(" ");
         let script = format!(
-            "$0 replace-machine {names} --i-made-sure -c admin.toml | grep -o 'lh1-[^ ]*' | xargs"
+            "$0 replace-machine {names} --i-made-sure -c admin.toml 2>&1 | grep -o 'lh1-[^ ]*' | xargs"
         );
         let tokens = wait_until("the tokens", TIMEOUT, || {
             Ok(Some(self.machines[1 - at].run(&script)?).filter(|tokens| tokens.contains("lh1-")))
