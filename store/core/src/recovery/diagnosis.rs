@@ -66,12 +66,13 @@ pub fn diagnose(
 
     check_quorum_is_lost(survey, options)?;
 
-    // A restore can stop new clients for days, so it never stands in for a takeover.
-    if options.asks_for_takeover() && survey.nodes.iter().any(Node::is_one_of_two) {
-        let takeover = plan_takeover(survey, backups, options).map_err(Refusal::NoTakeover)?;
-        return Ok(Some(Plan::TakeOver(takeover)));
+    match plan_takeover(survey, backups, options) {
+        _ if !options.asks_for_takeover() => Ok(None),
+        Ok(takeover) => Ok(Some(Plan::TakeOver(takeover))),
+        // A restore can stop new clients for days, so it never stands in for a takeover.
+        Err(why) if survey.nodes.iter().any(Node::is_one_of_two) => Err(Refusal::NoTakeover(why)),
+        Err(_) => Ok(None),
     }
-    Ok(None)
 }
 
 /// A restore that one of its members has saved, and whose cluster has left no trace.
