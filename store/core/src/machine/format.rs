@@ -156,6 +156,8 @@ rules_since! { 7:
     replaces_secrets,
     /// Whether a session of another cluster is evidence of data loss depends on the network's frontends and pools.
     weighs_evidence,
+    /// A handover can replace an unconfirmed lease that its client has released.
+    releases_prove_nothing,
 }
 
 /// Maximum due leases handled per apply, and maximum leases freed per relationship. While work remains, the leader

@@ -221,6 +221,20 @@ fn a_handover_contradicts_the_rows_only_if_it_is_newer_or_proven() {
 }
 
 #[test]
+fn a_release_by_the_restored_client_does_not_end_its_successors_lease() {
+    for (client, is_recorded) in [(2, true), (1, false)] {
+        let mut restore = Restore::new();
+        restore.old.apply(Vec::new());
+        let mut release = restore.new.update(UpdateKind::Release, address(SAVED), 1);
+        release.base_version = restore.new.index();
+        restore.new.report(restore.sessions[B], release).unwrap();
+
+        let update = restore.claim(A, SAVED, Claim(client, Promise, Confirmed, 9));
+        assert_eq!(restore.has_recorded(&update), is_recorded, "{client}");
+    }
+}
+
+#[test]
 fn no_handover_replaces_a_lease_that_the_restored_cluster_has_renewed() {
     for claim in [
         Claim(2, Promise, Confirmed, 9),

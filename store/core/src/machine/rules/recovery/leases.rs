@@ -185,7 +185,9 @@ fn record(
         let is_quarantined = known.state == LeaseState::Abandoned
             && known.state_since > cluster.lost_cluster.succession.restored_at
             && writer.leases.quarantines.contains_key(&prefix);
-        if is_quarantined || !replaces(&lease, known, is_certain(cluster, known), is_news) {
+        let is_known_certain =
+            is_certain(cluster, known) && !is_released_by_predecessor(cluster, known, &lease);
+        if is_quarantined || !replaces(&lease, known, is_known_certain, is_news) {
             if is_only_in_rows(known) {
                 let seen = Lease {
                     others_version: cluster.applied,
@@ -214,6 +216,14 @@ fn record(
     writer.registrar().end_registrations_in(&lease, out);
     writer.publish(lease, out);
     true
+}
+
+/// Whether the client of a restored lease has released it, which says nothing about who has the address now.
+fn is_released_by_predecessor(cluster: &Cluster, known: &Lease, new: &Lease) -> bool {
+    cluster.format.releases_prove_nothing()
+        && known.state == LeaseState::Released
+        && !known.confirmation.is_confirmed()
+        && known.binding != new.binding
 }
 
 /// Keeps a handed-over lease from shortening the record of the same assignment.
