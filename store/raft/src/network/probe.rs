@@ -36,6 +36,14 @@ pub(crate) async fn query_all(channels: &NodeChannels) -> ProbeResults {
         .into_iter()
         .map(|node| async move {
             let response = query(channels, &node).await;
+
+            // The node file may be outdated, and a restore forgets which of its addresses are.
+            let member_address = channels.roster().overridden_address(&node.name);
+            if let Some(address) =
+                member_address.filter(|at| response.is_err() && *at != node.address)
+            {
+                channels.detect_move(&node.name, &address).await;
+            }
             (node, response)
         });
     let responses = futures::future::join_all(probes).await;

@@ -154,6 +154,12 @@ impl Roster {
             .cloned()
     }
 
+    /// A member's address in the membership, if the node file overrides it.
+    pub(crate) fn overridden_address(&self, name: &str) -> Option<String> {
+        let member = self.state().saved.members.get(name).cloned();
+        member.filter(|address| Some(address) != self.address_of(name).as_ref())
+    }
+
     /// Overrides a node's expected address, or clears the override with `None`. Returns whether anything changed.
     pub(crate) fn set_observed(&self, name: &str, address: Option<&str>) -> bool {
         let observed = &mut self.state().observed;

@@ -177,6 +177,35 @@ async fn moved_node_is_reached_despite_stale_node_files() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn the_membership_corrects_a_node_file_with_dead_addresses() {
+    let mut cluster = Cluster::start(&["a", "b", "c"]).await;
+    cluster.propose(0).await;
+    cluster.settled().await;
+    let leader = cluster.leader().await;
+    let follower = cluster.follower(&leader);
+    let real = cluster.nodes[&follower].node.others();
+    let roster = cluster.data_dir(&follower).join("members.json");
+    cluster.nodes[&follower]
+        .until("it saves the members", |_| roster.exists())
+        .await;
+
+    cluster.halt(&follower).await;
+    for member in cluster
+        .members
+        .iter_mut()
+        .filter(|member| member.name != follower)
+    {
+        *member = addresses(&[&member.name]).remove(0);
+    }
+    cluster.launch(&follower).await;
+
+    cluster.nodes[&follower]
+        .until("it finds the others", |node| node.node.others() == real)
+        .await;
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn moved_leader_is_reported_at_its_new_address() {
     let mut cluster = Cluster::start(&["a", "b", "c"]).await;
     cluster.propose(0).await;
