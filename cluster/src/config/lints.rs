@@ -39,7 +39,8 @@ pub(super) fn check_node_count(table: &Table<'_>, store: &StoreFile) {
              start or be granted ranges while it is down; use three nodes in production";
         return table.warning(table.offset("node"), "node", message);
     }
-    if nodes.is_multiple_of(2) {
+    let has_witness = nodes == 2 && store.process.witness.is_some();
+    if nodes.is_multiple_of(2) && !has_witness {
         let message = format!(
             "a cluster of {nodes} nodes has a quorum of {}, so it tolerates no more failures than a cluster \
              of {}; use three or five nodes",

@@ -155,5 +155,7 @@ fn root_cause(mut error: &dyn std::error::Error) -> String {
     while let Some(source) = error.source() {
         error = source;
     }
-    error.to_string()
+
+    // A service's XML response has several lines.
+    error.to_string().lines().collect()
 }

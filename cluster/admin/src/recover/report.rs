@@ -339,6 +339,13 @@ fn describe_takeover(survey: &Survey, takeover: &Takeover, options: &Options) ->
         ),
         condition,
     ];
+
+    let warnings = &survey.nodes[takeover.survivor].status.coded_warnings;
+    let failing = warnings
+        .iter()
+        .filter(|warning| warning.code() == v1::WarningCode::WitnessFailing);
+    lines.extend(failing.map(|warning| format!("Warning: {}.", warning.text)));
+
     if options.has_override() {
         lines.push(
             "The other options are not applied, because a takeover starts no wait.".to_owned(),

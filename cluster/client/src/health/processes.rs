@@ -40,7 +40,26 @@ pub(super) fn releases(status: &v1::StatusAnswer, problems: &mut Problems) -> bo
     has_any
 }
 
+/// Reports learners that are down. After a takeover, the voters alone look complete.
+fn absent_learners(cluster: &Snapshot, problems: &mut Problems) {
+    let is_present = |name: &str| {
+        let mut incarnations = cluster.nodes.iter().filter(|node| node.name == name);
+        incarnations.any(|node| node.reachable || node.role != "learner")
+    };
+    for node in cluster.nodes.iter().filter(|node| !is_present(&node.name)) {
+        let text = format!(
+            "store node {} is unreachable, and has no vote until it returns",
+            node.name
+        );
+        problems.add(Code::NodesUnreachable, text);
+    }
+}
+
 pub(super) fn quorum(cluster: &Snapshot, problems: &mut Problems) {
+    if !cluster.status.leader.is_empty() {
+        absent_learners(cluster, problems);
+    }
+
     let down = Vec::from_iter(
         cluster
             .voters()
@@ -81,9 +100,11 @@ pub(super) fn quorum(cluster: &Snapshot, problems: &mut Problems) {
     problems.add(code, text);
 }
 
+/// A witness that is failing has its own finding.
 fn has_witness(status: &v1::StatusAnswer) -> bool {
     let ready = reports(status).filter(|(_, info)| info.is_witness_ready);
-    ready.count() == 2
+    let mut warnings = status.coded_warnings.iter();
+    ready.count() == 2 || warnings.any(|warning| warning.code() == v1::WarningCode::WitnessFailing)
 }
 
 fn reports(

@@ -430,7 +430,15 @@ async fn bootstrap_or_wait(
         .await
         .map_err(|error| error.to_string())?;
     if initialized {
-        return Ok(Round::Wait("no other member is reachable".into()));
+        let members = metrics::current(&inner.raft).members;
+        let voters: Vec<_> = members.iter().filter(|member| member.voter).collect();
+        return Ok(Round::Wait(match voters[..] {
+            [only] => format!(
+                "{} has the only vote, and is unreachable; start that node",
+                only.node
+            ),
+            _ => "no other member is reachable".into(),
+        }));
     }
 
     let (founders, is_planned) = match &inner.config.formation {

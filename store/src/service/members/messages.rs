@@ -44,7 +44,7 @@ pub(super) fn warnings(nodes: &[v1::StoreNodeInfo]) -> Vec<String> {
             "the store has one voter and cannot tolerate a failure: add two more nodes".to_owned(),
         ),
         2 => warnings.push(
-            "the store has two voters and loses quorum if either fails: add a third".to_owned(),
+            "the store has two voters and loses quorum if either fails: add a third, unless they have a witness".to_owned(),
         ),
         count if count % 2 == 0 => warnings.push(format!(
             "{count} voters tolerate no more failures than {}: add or remove one",

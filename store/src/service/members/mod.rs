@@ -309,7 +309,7 @@ pub(crate) async fn record_joins(node: RaftNode<Replica>) {
         node.replica().lock().record_event(
             &name,
             "votes",
-            "joined with an empty data directory",
+            "has joined or returned, and caught up",
             false,
         );
     }

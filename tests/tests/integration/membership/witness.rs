@@ -42,17 +42,17 @@ impl Site {
     fn expect_witness_ready(&self) {
         until("a confirmed witness", || {
             let report = self.try_run("status --check -c admin.toml")?;
-            match report.contains("loses quorum") {
+            match report.contains("loses quorum") || report.contains("witness") {
                 true => Err(report),
                 false => Ok(()),
             }
         });
     }
 
-    fn expect_witness_problem(&self, text: &str) {
-        until("the witness's problem", || {
+    fn expect_finding(&self, text: &str) {
+        until(text, || {
             let mut command = self.command();
-            command.args(["status", "--stale", "-c"]);
+            command.args(["status", "--stale", "--check", "-c"]);
             let output = command.arg(self.path("admin.toml")).output().unwrap();
             let report = [output.stdout, output.stderr].concat();
             check_contains(String::from_utf8(report).unwrap(), text)
@@ -157,7 +157,9 @@ fn a_node_that_has_missed_a_takeover_cannot_take_over() {
 
     site.fail(SECOND);
     site.boot(FIRST);
-    site.expect_witness_problem("store-2 has taken over");
+    site.expect_finding("store-2 has taken over");
+    let plan = site.try_takeover_from(SECOND, " --dry-run").unwrap();
+    check_contains(plan, "store-2 has taken over").unwrap();
     for options in ["", " --without-witness"] {
         let refusal = site.try_takeover_from(SECOND, options).unwrap_err();
         check_contains(refusal, "store-2 has taken over").unwrap();
@@ -165,7 +167,7 @@ fn a_node_that_has_missed_a_takeover_cannot_take_over() {
 
     // An emptied witness has lost the claim, and grants nothing.
     fs::remove_dir_all(dir.path()).unwrap();
-    site.expect_witness_problem("this node's marker is not in it");
+    site.expect_finding("this node's marker is not in it");
     assert!(!site.log(FIRST[0]).contains(TAKEN_OVER));
 
     site.boot(SECOND);
@@ -183,7 +185,7 @@ fn without_its_witness_the_pair_runs_on_and_an_operator_can_take_over() {
 
     fs::remove_dir_all(&share).unwrap();
     fs::write(&share, "").unwrap();
-    site.expect_witness_problem("grants no takeover");
+    site.expect_finding("grants no takeover");
     site.under_load("the witness is away", |_| {});
 
     site.fail(FIRST);
@@ -210,6 +212,7 @@ fn a_planned_stop_leaves_the_other_node_with_a_quorum() {
             site.stop(stopping);
             check_contains(site.log(stopping), "the other node is the only voter").unwrap();
             site.lease_to_new_clients(20);
+            site.expect_finding("is unreachable, and has no vote");
             assert!(!site.log(other).contains("restarting to continue"));
 
             site.start(stopping, &[]);

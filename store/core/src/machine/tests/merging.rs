@@ -225,7 +225,7 @@ fn a_release_by_the_restored_client_does_not_end_its_successors_lease() {
     for (client, is_recorded) in [(2, true), (1, false)] {
         let mut restore = Restore::new();
         restore.old.apply(Vec::new());
-        let mut release = restore.new.update(UpdateKind::Release, address(SAVED), 1);
+        let mut release = restore.new.update(Release, address(SAVED), 1);
         release.base_version = restore.new.index();
         restore.new.report(restore.sessions[B], release).unwrap();
 
