@@ -68,10 +68,8 @@ fn lose_machine(lab: &Lab, server: Server, lost_side: Side, is_power_cycled: boo
 
 /// Waits until `find` and `routes` show a prefix that was delegated after the failure.
 fn wait_for_commands(survivor: &Machine<'_>, clients: &Clients) -> Result<()> {
-    let leases = clients.leases().into_iter();
-    let newest = leases
-        .filter(|(_, lease)| lease.to_string().ends_with("/56"))
-        .next_back();
+    let mut leases = clients.leases().into_iter();
+    let newest = leases.rfind(|(_, lease)| lease.to_string().ends_with("/56"));
     let (_, prefix) = newest.expect("routers have prefixes");
 
     let script = format!(
