@@ -18,7 +18,10 @@ fn stop_cleanly(pair: &mut Pair, name: &str) {
 
 fn cut_power(pair: &mut Pair, name: &str) {
     pair.crash(name);
-    pair.disks.get_mut(name).unwrap().lose_power();
+    pair.disks
+        .get_mut(name)
+        .expect("the frontend has a disk")
+        .lose_power();
 }
 
 /// A site that has served clients, and whose frontends have then stopped.
