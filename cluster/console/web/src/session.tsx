@@ -107,7 +107,9 @@ export function SessionProvider({ children }: { children: ReactNode }) {
         (session) => isCurrent && onIdentified(session),
         (failure) => isCurrent && setState(absenceOf(failure)),
       );
-    const timer = setTimeout(identify, state ? RETRY_MS : 0);
+    const timer = state && setTimeout(identify, RETRY_MS);
+    if (!state) void identify();
+
     return () => {
       isCurrent = false;
       clearTimeout(timer);
