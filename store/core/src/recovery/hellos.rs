@@ -25,7 +25,7 @@ impl Node {
         })
     }
 
-    /// Judges a frontend's session as this node itself does.
+    /// Evaluates a frontend's session as this node itself does.
     pub(super) fn weigh(&self, frontend: &str, session: &PreviousSession) -> Verdict {
         let seen = self.hello_of(frontend);
         let state = self.state();

@@ -74,7 +74,7 @@ pub(crate) async fn ask_partner(inner: &Inner, pair: &Pair) -> Option<PartnerAns
     })
 }
 
-/// Why the partner cannot be called lost. If it refuses this node, it may have taken over and replaced it.
+/// Why the partner is not lost. If it refuses this node, it may have taken over and replaced it.
 pub(crate) async fn sign_of_life(inner: &Inner, pair: &Pair) -> Option<String> {
     let name = &pair.partner.name;
     match probe::query(&inner.channels, &pair.partner).await {

@@ -33,7 +33,7 @@ impl Machine {
         self.cluster.data_loss.holds_pool(pool)
     }
 
-    /// The argument with which [`weigh`] judges a frontend's session for this cluster.
+    /// The argument with which [`weigh`] evaluates a frontend's session for this cluster.
     #[must_use]
     pub fn context_of(&self, frontend: &FrontendId, session: &PreviousSession) -> Context {
         data_loss::context_of(&self.cluster, frontend, session)

@@ -20,7 +20,7 @@ use crate::timing::nemesis::run_seeds;
 
 const ROUNDS_PER_TRIAL: u64 = 6;
 const ROUTERS_PER_VISIT: u8 = 5;
-/// A newer image of a frontend's disk cannot be told from a power cut.
+/// A newer image of a frontend's disk cannot be distinguished from a power cut.
 const IMAGE_AGE: Duration = Duration::from_secs(11);
 const HEAL_TIMEOUT: Duration = Duration::from_secs(20);
 
