@@ -7,6 +7,8 @@ use leasehold_store::{BucketConfig, WitnessConfig};
 use leasehold_store_hooks::Url;
 use serde::Serialize;
 
+use super::target::non_empty;
+
 const BUCKET_SCHEME: &str = "s3://";
 
 /// Reads the table, if present.
@@ -18,9 +20,9 @@ pub(super) fn read(root: &mut Table<'_>, source: &Source) -> Option<WitnessConfi
         parse_location,
     );
     let endpoint = table.parsed("endpoint", parse_endpoint);
-    let region = table.parsed("region", not_empty);
-    let access_key_id = table.parsed("access_key_id", not_empty);
-    let secret_file = table.parsed("secret_file", not_empty);
+    let region = table.parsed("region", non_empty);
+    let access_key_id = table.parsed("access_key_id", non_empty);
+    let secret_file = table.parsed("secret_file", non_empty);
 
     let is_bucket = location
         .as_ref()
@@ -69,13 +71,6 @@ fn parse_endpoint(text: &str) -> Result<String, String> {
     text.parse::<Url>()
         .map(|_| text.trim_end_matches('/').to_owned())
         .map_err(|_| "expected a URL such as \"https://s3.example.net\"".to_owned())
-}
-
-fn not_empty(text: &str) -> Result<String, String> {
-    if text.is_empty() {
-        return Err("must not be empty".to_owned());
-    }
-    Ok(text.to_owned())
 }
 
 /// The serialized form.

@@ -34,9 +34,11 @@ impl SessionManager {
         } else {
             self.survivors.inherited
         };
-        let evidence = hello
-            .last_session()
-            .filter(|_| hello.previous.is_some() || !is_off(Mechanism::SavedPosition));
+        let evidence = if is_off(Mechanism::SavedPosition) {
+            hello.previous.as_deref().cloned()
+        } else {
+            hello.last_session()
+        };
         let origin = evidence.as_ref().map_or(SessionOrigin::Own, |session| {
             machine.origin_of(&frontend, session, sent)
         });

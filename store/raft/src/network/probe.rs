@@ -39,8 +39,9 @@ pub(crate) async fn query_all(channels: &NodeChannels) -> ProbeResults {
 
             // The node file may be outdated, and a restore forgets which of its addresses are.
             let member_address = channels.roster().overridden_address(&node.name);
-            if let Some(address) =
-                member_address.filter(|at| response.is_err() && *at != node.address)
+            if response.is_err()
+                && let Some(address) = member_address
+                && address != node.address
             {
                 channels.detect_move(&node.name, &address).await;
             }

@@ -45,7 +45,16 @@ impl Machine {
         session: &PreviousSession,
         sent: LogIndex,
     ) -> SessionOrigin {
-        let context = self.context_of(frontend, session);
+        self.origin_in(self.context_of(frontend, session), frontend, session, sent)
+    }
+
+    fn origin_in(
+        &self,
+        context: Context,
+        frontend: &FrontendId,
+        session: &PreviousSession,
+        sent: LogIndex,
+    ) -> SessionOrigin {
         data_loss::origin_of(
             &self.cluster,
             &self.sessions,
@@ -72,15 +81,7 @@ impl Machine {
             };
         }
 
-        let origin = data_loss::origin_of(
-            &self.cluster,
-            &self.sessions,
-            frontend,
-            session,
-            context,
-            sent,
-        );
-        let is_rollback = match origin {
+        let is_rollback = match self.origin_in(context, frontend, session, sent) {
             SessionOrigin::Own | SessionOrigin::Replaced | SessionOrigin::Unrelated => {
                 return Outcome::SessionAccountedFor;
             }

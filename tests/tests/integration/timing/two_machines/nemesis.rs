@@ -22,6 +22,8 @@ const ROUNDS_PER_TRIAL: u64 = 6;
 const ROUTERS_PER_VISIT: u8 = 5;
 /// A newer image of a frontend's disk cannot be distinguished from a power cut.
 const IMAGE_AGE: Duration = Duration::from_secs(11);
+/// A reverted node needs this long to elect itself. A correct one does not, so there is no condition to wait for.
+const TIME_TO_GO_WRONG: Duration = Duration::from_secs(8);
 const HEAL_TIMEOUT: Duration = Duration::from_secs(20);
 
 #[derive(Clone, Copy, Debug)]
@@ -116,7 +118,7 @@ impl<'lab> Trial<'lab> {
         self.machines[at].load_image(Some(image))?;
         self.boot(at)?;
 
-        sleep(Duration::from_secs(8));
+        sleep(TIME_TO_GO_WRONG);
         self.follow_advice(at)?;
         self.visit()
     }

@@ -46,11 +46,15 @@ impl<'e> Handler<'e> {
         message: &ClientMessage<'_>,
         discard: Discard,
     ) {
+        if !is_for_lack_of_lease(discard) {
+            return;
+        }
+
         let reason = message
             .ias
             .iter()
             .find_map(|ia| self.reservation_wait(host, ia.kind));
-        if let Some(reason) = reason.filter(|_| is_for_lack_of_lease(discard)) {
+        if let Some(reason) = reason {
             self.exchange.unserved.current.set(reason, &host.name, "");
         }
     }
