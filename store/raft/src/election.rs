@@ -59,6 +59,9 @@ pub(crate) struct Election {
     awaited: Option<BTreeSet<String>>,
     /// A node that has committed entries which this one lacks, but is not among the voters that this one knows.
     unknown_voter: Option<String>,
+    /// The highest index at which another node had an entry that this one lacked. Unlike `committed` it never drops,
+    /// because a new leader announces no commit index until this node has caught up.
+    lacked: u64,
     /// This node's position, for the calls that Raft makes.
     pub(crate) position: v1::RaftPosition,
 }
@@ -75,6 +78,7 @@ impl Election {
             logs: BTreeMap::new(),
             awaited: None,
             unknown_voter: None,
+            lacked: 0,
             position: v1::RaftPosition::default(),
         }
     }
@@ -113,6 +117,7 @@ impl Election {
     /// Records that the node `name` has committed an entry at this index which this node lacks.
     pub(crate) fn record_lacking(&mut self, name: &str, index: u64) {
         self.committed = self.committed.max(index);
+        self.lacked = self.lacked.max(index);
 
         let mut voters = self.voters.iter().flat_map(BTreeMap::values);
         if !voters.any(|voter| voter == name) {
@@ -143,8 +148,7 @@ impl Election {
 
     /// Like [`Self::allows`], for a lone voter, which may already be receiving the log from the real leader.
     pub(crate) fn allows_lone_voter(&self, own: Option<LogId>) -> bool {
-        let is_catching_up = self.last_contact.is_some() && log_end(own).index < self.committed;
-        self.allows(own) && !is_catching_up
+        self.allows(own) && log_end(own).index >= self.lacked
     }
 
     /// `own` is the last entry of this node's log.
@@ -238,5 +242,18 @@ mod tests {
         elections[1].record_frontend("fe-b", 0, BTreeSet::new());
         elections[2].record_leader(0);
         assert!(elections.iter().all(|election| election.allows(None)));
+    }
+
+    #[test]
+    fn a_lone_voter_does_not_lead_while_a_new_leader_sends_it_the_log() {
+        let entry = |index| Some(crate::codec::log_id_from(&v1::RaftLogId { term: 1, index }));
+        let mut election = Election::new(1, Timing::default());
+        election.record_own([(1, "store-1".to_owned())].into(), 5);
+        assert!(election.allows_lone_voter(entry(5)));
+
+        election.record_lacking("store-2", 17);
+        election.record_leader(0);
+        assert!(!election.allows_lone_voter(entry(5)));
+        assert!(election.allows_lone_voter(entry(17)));
     }
 }
