@@ -103,6 +103,21 @@ impl World {
         })
     }
 
+    /// Whether a frontend is missing from the network that another one knows. That one's handover would look complete.
+    pub(super) fn has_unnoticed_frontend(&self) -> bool {
+        let running = || {
+            self.fronts
+                .iter()
+                .filter(|front| front.up && !front.session.is_none())
+        };
+        let is_unknown = |id: &FrontendId| {
+            let mut networks = running().filter_map(|front| front.engine.network());
+            networks.any(|network| !network.listed_frontends().contains(id))
+        };
+        running()
+            .any(|front| self.store.reference.is_configured(&front.id) && is_unknown(&front.id))
+    }
+
     /// Whether a command depends on data that may have been lost.
     pub(in crate::sim) fn needs_lost_data(&self, command: &Command) -> bool {
         match command {

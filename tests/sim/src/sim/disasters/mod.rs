@@ -90,7 +90,10 @@ impl World {
     }
 
     pub(super) fn strike(&mut self, disaster: Disaster) {
-        if self.disasters.loss.is_some() || self.has_unnoticed_session() {
+        if self.disasters.loss.is_some()
+            || self.has_unnoticed_session()
+            || self.has_unnoticed_frontend()
+        {
             return self.after(secs(2), Event::InjectFault(Fault::Disaster(disaster)));
         }
         self.record_leases_to_keep();
