@@ -39,9 +39,20 @@ pub struct Line {
     pub value: SmallVec<[u8; 64]>,
     /// The relays among whose lines the value is unique. Empty if it is unique on the link.
     pub scope: SmallVec<[u8; 128]>,
+    /// How many bytes at the end of `scope` are the addresses of inner relays.
+    inner_relays_len: usize,
 }
 
 impl Line {
+    /// The line as log format 6 has it, in which relays behind one load balancer look alike.
+    #[must_use]
+    pub(crate) fn in_format_6(mut self) -> Self {
+        self.scope
+            .truncate(self.scope.len() - self.inner_relays_len);
+        self.inner_relays_len = 0;
+        self
+    }
+
     /// The DUID by which a reservation, or a lease in Kea, names this line.
     #[must_use]
     pub fn pseudo_duid(&self) -> Vec<u8> {
@@ -54,6 +65,7 @@ impl Line {
         Some(Self {
             value: duid.strip_prefix(&PSEUDO_DUID_TYPE)?.into(),
             scope: SmallVec::new(),
+            inner_relays_len: 0,
         })
     }
 }
@@ -170,12 +182,14 @@ impl IdentifyBy {
             return None;
         }
 
-        let scope = if self.is_per_relay() {
-            scope_of(relay, &levels)?
-        } else {
-            SmallVec::new()
-        };
-        Some(Line { value, scope })
+        if self.is_per_relay() {
+            return line_behind_relays(value, relay, &levels);
+        }
+        Some(Line {
+            value,
+            scope: SmallVec::new(),
+            inner_relays_len: 0,
+        })
     }
 
     /// `None` if a part of the value is absent. The rest might be the same for many subscribers.
@@ -220,8 +234,12 @@ impl IdentifyBy {
     }
 }
 
-/// Identifies the relays from the server up to the one that added the client's Interface-Id.
-fn scope_of(relay: RelayData<'_>, levels: &[RelayFacts<'_>]) -> Option<SmallVec<[u8; 128]>> {
+/// A line whose scope is the relays from the server up to the one that added the client's Interface-Id.
+fn line_behind_relays(
+    value: SmallVec<[u8; 64]>,
+    relay: RelayData<'_>,
+    levels: &[RelayFacts<'_>],
+) -> Option<Line> {
     let source = relay
         .relay_source
         .map_or([0; 16], |(address, _)| address.octets());
@@ -246,7 +264,20 @@ fn scope_of(relay: RelayData<'_>, levels: &[RelayFacts<'_>]) -> Option<SmallVec<
             scope.extend_from_slice(id);
         }
     }
-    Some(scope)
+
+    // Each relay names the next in its peer-address. A lightweight relay (RFC 6221) sends from the client's address.
+    let outer_len = scope.len();
+    for level in &levels[..last] {
+        if level.peer_address != relay.peer_address.octets() {
+            scope.extend_from_slice(&level.peer_address);
+        }
+    }
+
+    Some(Line {
+        value,
+        inner_relays_len: scope.len() - outer_len,
+        scope,
+    })
 }
 
 /// Whether a host's key has a pseudo-DUID, which stands for a value of the link's `identify_by`.
@@ -328,7 +359,7 @@ pub fn levels_of(mut chain: &[u8]) -> SmallVec<[RelayFacts<'_>; 2]> {
 }
 
 /// A relay option, unless it is empty.
-fn identifier<'a>(level: &RelayFacts<'a>, code: u16) -> Option<&'a [u8]> {
+pub(crate) fn identifier<'a>(level: &RelayFacts<'a>, code: u16) -> Option<&'a [u8]> {
     let len_min = if code == REMOTE_ID {
         ENTERPRISE_LEN + 1
     } else {

@@ -3,14 +3,15 @@
 
 use prost::Message;
 use siphasher::sip128::SipHasher13;
-use std::net::Ipv6Addr;
 
 use crate::expression::{Evaluator, Facts, ValueExpression};
 use crate::host::{Host, HostKey, KeyField, KeyFields};
+use crate::identity::Identity;
 use crate::line::{
     Line, PSEUDO_DUID_TYPE, has_pseudo_duid, hex_pairs, levels_of, port_labels, port_of,
 };
 use crate::network::Link;
+use crate::relay_path::{self, REMOTE_ID, SUBSCRIBER_ID};
 use leasehold_proto::lease::RelayData;
 use leasehold_proto::types::Duid;
 use leasehold_proto::v1;
@@ -56,32 +57,26 @@ pub struct AnswerKeys {
     /// The link with the client's DUID, or with a pseudo-DUID for its line.
     pub key: HostKey,
     /// For a line whose identifier is unique only behind one relay: a key that the
-    /// [same router](crate::identity::Identity::is_same_router) has behind all of them.
+    /// [same router](Identity::is_heard_twice) has behind all of them.
     pub alias: Option<HostKey>,
 }
 
 impl AnswerKeys {
-    /// `None` for a client that could claim another's line with its DUID.
+    /// `None` for a client that could claim another's line with its DUID. The relay data matters only for an alias.
     #[must_use]
-    pub fn new(
-        link: &Link,
-        duid: &[u8],
-        peer_address: Ipv6Addr,
-        line: Option<&Line>,
-    ) -> Option<Self> {
-        let key_of = |duid: &[u8], value: &[u8], peer: &[u8]| {
+    pub fn new(link: &Link, client: Identity<'_>, line: Option<&Line>) -> Option<Self> {
+        let key_of = |duid: &[u8]| {
             let mut fields: KeyFields<'_> = Default::default();
             fields[KeyField::Link as usize] = link.name.as_bytes();
-            fields[KeyField::InterfaceId as usize] = value;
             fields[KeyField::Duid as usize] = duid;
-            fields[KeyField::LinkLayer as usize] = peer;
             HostKey::new(&fields)
         };
 
-        let Some(Line { value, scope }) = line else {
-            let is_forged = link.identify_by.is_some() && duid.starts_with(&PSEUDO_DUID_TYPE);
+        let Some(Line { value, scope, .. }) = line else {
+            let is_forged =
+                link.identify_by.is_some() && client.duid.starts_with(&PSEUDO_DUID_TYPE);
             return (!is_forged).then(|| Self {
-                key: key_of(duid, &[], &[]),
+                key: key_of(client.duid),
                 alias: None,
             });
         };
@@ -97,21 +92,23 @@ impl AnswerKeys {
 
         let has_alias = !scope.is_empty() && value.len() <= HostKey::FIELD_LEN_MAX;
         Some(Self {
-            key: key_of(&pseudo_duid, &[], &[]),
-            alias: has_alias.then(|| key_of(duid, value, &peer_address.octets())),
+            key: key_of(&pseudo_duid),
+            alias: has_alias.then(|| alias_of(link, client, value)),
         })
     }
 
-    /// The keys of the client with this relay data, which is that of a lease or a query.
+    /// The keys of the client of a lease or a query.
     #[must_use]
-    pub fn of_client(link: &Link, duid: &[u8], relay: Option<RelayData<'_>>) -> Option<Self> {
-        Duid::new(duid).ok()?;
-        let relay = relay.unwrap_or(RelayData::NONE);
-        let line = link
-            .identify_by
-            .as_ref()
-            .and_then(|setting| setting.line(relay, duid));
-        Self::new(link, duid, relay.peer_address, line.as_ref())
+    pub fn of_client(link: &Link, client: Identity<'_>) -> Option<Self> {
+        Duid::new(client.duid).ok()?;
+
+        let relay = client.relay.unwrap_or(RelayData::NONE);
+        let setting = link.identify_by.as_ref();
+        let mut line = setting.and_then(|setting| setting.line(relay, client.duid));
+        if client.is_format_6 {
+            line = line.map(Line::in_format_6);
+        }
+        Self::new(link, client, line.as_ref())
     }
 
     /// The keys as log format 5 has them, in which routers with one DUID share an alias.
@@ -143,6 +140,27 @@ impl AnswerKeys {
             && v1::HostQuery::decode(&answer.query[..])
                 .is_ok_and(|query| port_of_query(&query) == port)
     }
+}
+
+/// A key made of everything that [`Identity::is_heard_twice`] compares.
+fn alias_of(link: &Link, client: Identity<'_>, interface_id: &[u8]) -> HostKey {
+    let relay = client.relay.unwrap_or(RelayData::NONE);
+    let mut device = relay.peer_address.octets().to_vec();
+    let mut port = Vec::new();
+    if !client.is_format_6 {
+        let typed = relay_path::link_layer(relay).unwrap_or_default();
+        device.extend(typed.iter().skip(2));
+        port.extend(relay_path::nearest(relay, REMOTE_ID));
+        port.extend(relay_path::nearest(relay, SUBSCRIBER_ID));
+    }
+
+    let mut fields: KeyFields<'_> = Default::default();
+    fields[KeyField::Link as usize] = link.name.as_bytes();
+    fields[KeyField::InterfaceId as usize] = interface_id;
+    fields[KeyField::RemoteId as usize] = &port;
+    fields[KeyField::LinkLayer as usize] = &device;
+    fields[KeyField::Duid as usize] = client.duid;
+    HostKey::new(&fields)
 }
 
 /// The query for which an answer was given.

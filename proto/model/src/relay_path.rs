@@ -2,6 +2,9 @@
 
 use leasehold_proto::lease::RelayData;
 use leasehold_proto::v1::RelayPath;
+use std::net::Ipv6Addr;
+
+use crate::line::{identifier, levels_of};
 
 /// Message type, hop count, link-address and peer-address.
 const HEADER_LEN: usize = 34;
@@ -48,7 +51,7 @@ pub fn parse_into(relay: RelayData<'_>, path: &mut Option<RelayPath>) {
         field.clear();
     }
 
-    if let Some((address, _)) = relay.relay_source {
+    if let Some(address) = access_relay(relay) {
         source.extend_from_slice(&address.octets());
     }
     peer_address.extend_from_slice(&relay.peer_address.octets());
@@ -74,6 +77,38 @@ pub fn parse_into(relay: RelayData<'_>, path: &mut Option<RelayPath>) {
             }
         }
     }
+}
+
+/// The relay nearest to the client whose address is known. `None` for a directly connected client.
+#[must_use]
+pub fn access_relay(relay: RelayData<'_>) -> Option<Ipv6Addr> {
+    let levels = levels_of(relay.relay_chain);
+    let peers = levels.iter().map(|level| level.peer_address.into());
+    inner_relay(peers).or(relay.relay_source.map(|(address, _)| address))
+}
+
+/// The innermost relay that another one names by a routable address. `peers` are the peer-addresses of a chain, from the
+/// server towards the client.
+pub fn inner_relay(mut peers: impl DoubleEndedIterator<Item = Ipv6Addr>) -> Option<Ipv6Addr> {
+    let client = peers.next_back()?;
+    peers.rfind(|peer| *peer != client && !peer.is_unicast_link_local() && !peer.is_unspecified())
+}
+
+/// The Client Link-Layer Address option, which only the relay on the client's link can know (RFC 6939 §6).
+pub(crate) fn link_layer(relay: RelayData<'_>) -> Option<&[u8]> {
+    levels_of(relay.relay_chain)
+        .last()?
+        .option(CLIENT_LINK_LAYER)
+}
+
+/// The identifier with this code that was added nearest to the client. Empty if there is none.
+pub(crate) fn nearest(relay: RelayData<'_>, code: u16) -> &[u8] {
+    let levels = levels_of(relay.relay_chain);
+    let found = levels
+        .iter()
+        .rev()
+        .find_map(|level| identifier(level, code));
+    found.unwrap_or_default()
 }
 
 /// The Relay-Ids and Remote-Ids of all levels, each with its option code.

@@ -61,7 +61,7 @@ pub struct ClientLease {
     pub quarantine_until: Option<String>,
     /// After a restore, why the lease is not known to be current.
     pub unconfirmed: Option<&'static str>,
-    /// The address of the outermost relay. This and the remaining fields are `null` if the client is not relayed.
+    /// The address of the access relay. This and the remaining fields are `null` if the client is not relayed.
     pub relay: Option<String>,
     /// The relay's link-address field.
     pub link_address: Option<String>,

@@ -6,6 +6,7 @@ use std::time::Duration;
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
 use leasehold_model::host::{Host, HostKey};
+use leasehold_model::identity::Identity;
 use leasehold_model::lookup::AnswerKeys;
 use leasehold_proto::time::{ClusterTime, LocalTime};
 use leasehold_proto::v1::{self, LookupOutcome};
@@ -206,7 +207,7 @@ impl Worker<'_> {
         let keys = machine
             .network()
             .and_then(|network| network.link_named(&query.link))
-            .and_then(|link| AnswerKeys::of_client(link, &query.duid, query.relay_data()));
+            .and_then(|link| AnswerKeys::of_client(link, Identity::of_query(query)));
         keys.and_then(|keys| machine.answer(&keys)).is_none()
     }
 

@@ -1,5 +1,6 @@
 //! Queues the frontends' queries for lookups, and returns the results to them.
 
+use leasehold_model::identity::Identity;
 use leasehold_model::lookup::AnswerKeys;
 use leasehold_model::network::Link;
 use leasehold_proto::v1::{self, LookupOutcome};
@@ -44,7 +45,7 @@ impl Replica {
             return failed("it is missing from the leader's file");
         };
 
-        let keys = AnswerKeys::of_client(link, &query.duid, query.relay_data());
+        let keys = AnswerKeys::of_client(link, Identity::of_query(&query));
         let Some(keys) = keys.filter(|_| query.encoded_len() <= QUERY_LEN_MAX) else {
             return Some(LookupResult::new(LookupOutcome::Refused, ""));
         };

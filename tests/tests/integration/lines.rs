@@ -272,7 +272,14 @@ fn a_reservation_that_has_followed_its_router_is_not_waiting() {
 
     for port in ["port-1", "port-2"] {
         let add = ["hosts", "add", "flat", "--replace", "--allow-lease-loss"];
-        let keys = ["--interface-id", port, "--prefix", RESERVED];
+        let keys = [
+            "--relay",
+            "::1",
+            "--interface-id",
+            port,
+            "--prefix",
+            RESERVED,
+        ];
         admin_json(&cluster, &[&add[..], &keys].concat());
 
         let has_it = |cluster: &mut LocalCluster| {
@@ -297,7 +304,12 @@ fn a_hosts_history_omits_other_routers_with_its_duid() {
 
     let add = ["hosts", "add", "flat", "--allow-lease-loss"];
     let keys = ["--interface-id", "port-1", "--prefix", RESERVED];
-    admin_json(&cluster, &[&add[..], &keys].concat());
+    let refused = admin(&cluster, &[&add[..], &keys].concat());
+    assert!(!refused.status.success(), "{refused:?}");
+    let output = [refused.stdout, refused.stderr].concat();
+    check_contains(String::from_utf8(output).unwrap(), "set `relay`").unwrap();
+
+    admin_json(&cluster, &[&add[..], &keys, &["--relay", "::1"]].concat());
     let earlier = own.prefix();
     own.bound(&mut cluster);
 

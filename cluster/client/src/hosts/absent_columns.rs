@@ -62,6 +62,7 @@ pub(super) fn keep_fields(
         interface_id,
         remote_id,
         subscriber_id,
+        relay,
         iaid,
         identify_by,
         fixed,
@@ -89,6 +90,7 @@ pub(super) fn keep_fields(
     given.keep("interface_id", &mut host.interface_id, interface_id);
     given.keep("remote_id", &mut host.remote_id, remote_id);
     given.keep("subscriber_id", &mut host.subscriber_id, subscriber_id);
+    given.keep("relay", &mut host.relay, relay);
     given.keep("iaid", &mut host.iaid, iaid);
     given.keep("identify_by", &mut host.identify_by, identify_by);
 

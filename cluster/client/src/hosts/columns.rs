@@ -10,7 +10,7 @@ use super::records::{Records, trimmed};
 
 /// Host keys in export order, each with its accepted titles (see [`normalize`]). If two columns match one key, the
 /// title listed first wins.
-pub(super) const COLUMNS: [(&str, &str); 17] = [
+pub(super) const COLUMNS: [(&str, &str); 18] = [
     (
         "name",
         "name host devicename device computername computer clientname",
@@ -43,6 +43,7 @@ pub(super) const COLUMNS: [(&str, &str); 17] = [
     ("iaid", "iaid"),
     ("identify_by", "identifyby"),
     ("description", "description"),
+    ("relay", "relay"),
 ];
 
 /// Columns that determine how the rest of a row is read.

@@ -98,6 +98,7 @@ pub(super) fn client(host: &v1::Host, network: Option<&Network>) -> Vec<u8> {
         interface_id,
         remote_id,
         subscriber_id,
+        relay,
         iaid,
         ..
     } = host.clone();
@@ -108,6 +109,7 @@ pub(super) fn client(host: &v1::Host, network: Option<&Network>) -> Vec<u8> {
         interface_id,
         remote_id,
         subscriber_id,
+        relay,
         iaid,
         ..Default::default()
     }

@@ -90,7 +90,7 @@ fn from_identifiers(host: &v1::Host) -> String {
     let machine = hex(host.link_layer.get(2..).unwrap_or(&host.duid));
     let location = [
         host.link.as_bytes(),
-        &host.interface_id,
+        &[&host.interface_id[..], &host.relay].concat(),
         &host.remote_id,
         &host.subscriber_id,
     ];

@@ -3,6 +3,7 @@
 use leasehold_common::exit::Failure;
 use leasehold_model::identity::Identity;
 use leasehold_model::line::{IdentifyBy, Line};
+use leasehold_model::relay_path;
 use leasehold_proto::v1;
 use leasehold_proto::v1::search_result::Record;
 use leasehold_store_formats::lease::ClientLease;
@@ -41,20 +42,19 @@ pub(super) async fn key_for(
     match setting {
         "subscriber_id" => host.subscriber_id = value,
         "remote_id" => host.remote_id = value,
-        "interface_id" => {
+        "interface_id" if !access_relay(record).is_empty() => {
             host.interface_id = value;
 
-            // An imported lease has no relay data, and its pseudo-DUID is not a Remote-Id.
-            if record.relay.is_some()
-                && let Some(relay) = line_of(record, "remote_id")
-            {
+            if let Some(relay) = line_of(record, "remote_id") {
                 host.remote_id = relay.value.to_vec();
             }
 
-            // A reservation cannot name a relay, and must not apply to another relay's subscriber.
+            // The reservation must not apply to another subscriber.
             let others = on_ports_with_same_name(access, lease, record).await?;
             if !others.is_empty() {
                 host.duid = duid;
+            } else if host.remote_id.is_empty() {
+                host.relay = access_relay(record);
             }
             rival = others.into_iter().find(|other| other.duid == lease.duid);
         }
@@ -70,7 +70,13 @@ fn line_of(record: &v1::Lease, setting: &str) -> Option<Line> {
     setting.line_of_lease(client.relay, client.duid)
 }
 
-/// The active leases of other subscribers on ports with the same identifiers, behind other relays.
+/// Empty for an imported lease.
+fn access_relay(record: &v1::Lease) -> Vec<u8> {
+    let relay = identity_of(record).relay.and_then(relay_path::access_relay);
+    relay.map_or(Vec::new(), |address| address.octets().to_vec())
+}
+
+/// The active leases of other subscribers whose ports a reservation cannot tell from this one.
 async fn on_ports_with_same_name(
     access: &StoreAccess,
     own: &ClientLease,
@@ -100,7 +106,10 @@ async fn on_ports_with_same_name(
         let is_active = record.state() == v1::LeaseState::Active;
         let is_same_name = other.link == own.link
             && other.interface_id == own.interface_id
-            && (own.remote_id.is_none() || other.remote_id == own.remote_id);
+            && match own.remote_id {
+                Some(_) => other.remote_id == own.remote_id,
+                None => other.relay == own.relay,
+            };
 
         let is_own =
             identity_of(&record).is_same_subscriber(identity_of(own_record), setting.as_ref());
@@ -112,11 +121,7 @@ async fn on_ports_with_same_name(
 }
 
 fn identity_of(record: &v1::Lease) -> Identity<'_> {
-    Identity {
-        duid: record.binding.as_ref().map_or(&[], |binding| &binding.duid),
-        relay: record
-            .relay
-            .as_ref()
-            .and_then(|relay| relay.try_into().ok()),
-    }
+    let duid = record.binding.as_ref().map_or(&[][..], |it| &it.duid);
+    let relay = record.relay.as_ref().and_then(|raw| raw.try_into().ok());
+    Identity::new(duid, relay)
 }

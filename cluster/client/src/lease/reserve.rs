@@ -8,6 +8,7 @@ use leasehold_model::line::PSEUDO_DUID_TYPE;
 use leasehold_proto::v1;
 use leasehold_proto::v1::search_result::Record;
 use leasehold_store_formats::lease::ClientLease;
+use std::net::Ipv6Addr;
 
 use super::reservation_key::{ReservationKey, key_for};
 use crate::StoreAccess;
@@ -51,7 +52,7 @@ pub async fn reserve(
         && host.link_layer.is_empty()
     {
         let message = format!(
-            "the router with {} has the same DUID and Interface-Id behind another relay, and would match this \
+            "the router with {} has the same DUID and Interface-Id on another port, and would match this \
              reservation too; reserve by MAC address with `hosts add`, or make the relays send a Remote-Id",
             rival.address
         );
@@ -99,7 +100,7 @@ pub async fn reserve(
     let names_router = !new.duid.is_empty() && !new.interface_id.is_empty();
     if names_router && host.duid == new.duid && access.is_interactive() {
         output::eprint(
-            "warning: another relay has a port with the same name, so the reservation names the router's DUID too, \
+            "warning: another port has the same name and relay address, so the reservation names the router's DUID too, \
              and a replacement router will not inherit it; to avoid that, make the relays send a Remote-Id",
         );
     }
@@ -127,6 +128,9 @@ async fn existing(
 
     let mut client = v1::Host::default();
     let mut notation = HostNotation::new(&[]);
+    let relay: Option<Ipv6Addr> = lease.relay.as_ref().and_then(|text| text.parse().ok());
+    client.relay = relay.map_or(Vec::new(), |relay| relay.octets().to_vec());
+
     let mut found = Vec::new();
     for (key, text) in identifiers {
         // No reservation can have a value that is invalid or this long.
@@ -154,7 +158,10 @@ async fn existing(
         _ => None,
     });
     let matching = hosts.filter(|host| {
-        fits(host.link.as_bytes(), lease.link.as_bytes())
+        // The answer to a lookup cannot be edited, and a reservation overrides it.
+        host.answer.is_none()
+            && fits(host.link.as_bytes(), lease.link.as_bytes())
+            && fits(&host.relay, &client.relay)
             && host.iaid.is_none_or(|iaid| iaid == lease.iaid)
             && fits(&host.duid, &client.duid)
             && (fits(&host.link_layer, &client.link_layer)

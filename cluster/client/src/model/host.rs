@@ -34,6 +34,8 @@ pub struct HostReservation {
     /// `ENTERPRISE:ID`.
     pub remote_id: Option<String>,
     pub subscriber_id: Option<String>,
+    /// The address of the relay that sends `interface_id`.
+    pub relay: Option<String>,
     /// `interface_id`, `remote_id` or `subscriber_id`: any router with that identifier takes over the reservation.
     pub identify_by: Option<String>,
     /// Addresses, or suffixes such as `::53` that follow the link's prefixes.
@@ -144,6 +146,7 @@ impl HostReservation {
                 "interface_id" => host.interface_id = text,
                 "remote_id" => host.remote_id = text,
                 "subscriber_id" => host.subscriber_id = text,
+                "relay" => host.relay = text,
                 "identify_by" => host.identify_by = text,
                 "addresses" => host.addresses = items(),
                 "prefixes" => host.prefixes = items(),

@@ -21,8 +21,12 @@ pub const IDENTIFIER_KEYS: [&str; 5] = [
     "subscriber_id",
 ];
 
-/// The field for one of [`IDENTIFIER_KEYS`].
+/// The field for one of [`IDENTIFIER_KEYS`], or for `relay`.
 pub(super) fn identifier_mut<'h>(host: &'h mut v1::Host, key: &str) -> Option<&'h mut Vec<u8>> {
+    if key == "relay" {
+        return Some(&mut host.relay);
+    }
+
     let v1::Host {
         duid,
         link_layer,

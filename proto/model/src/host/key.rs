@@ -5,6 +5,7 @@ use std::borrow::Borrow;
 use std::cmp::Ordering;
 use std::fmt;
 use std::hash::{Hash, Hasher};
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 /// A key field. If two hosts match a message, the one with the later field up to `Duid` wins. `Iaid` breaks ties.
@@ -24,8 +25,9 @@ pub enum KeyField {
     Duid,
     /// The IAID, big-endian.
     Iaid,
-    /// Alternatives to `LinkLayer`, concatenated. Each has the same length as that field.
-    OtherLinkLayers,
+    /// With `LinkLayer`, its alternatives, concatenated. Each has the same length as that field. Otherwise the address
+    /// of the relay to which `InterfaceId` belongs. A shape has no room for a ninth field.
+    OtherLinkLayersOrRelay,
 }
 
 impl KeyField {
@@ -92,6 +94,7 @@ impl HostKey {
     /// The host's link-layer addresses, each with its hardware type.
     pub fn link_layers(&self) -> impl Iterator<Item = &[u8]> {
         let [.., first, _, _, others] = self.fields();
+        let others = if first.is_empty() { &[] } else { others };
         [first, others]
             .into_iter()
             .flat_map(move |field| field.chunks(first.len().max(1)))
@@ -99,7 +102,30 @@ impl HostKey {
 
     #[must_use]
     pub fn has_several_link_layers(&self) -> bool {
-        KeyField::OtherLinkLayers.is_in(self.shape())
+        KeyField::OtherLinkLayersOrRelay.is_in(self.shape())
+            && KeyField::LinkLayer.is_in(self.shape())
+    }
+
+    /// The address of the relay that has the host's port. Empty if the key names none.
+    #[must_use]
+    pub fn relay(&self) -> &[u8] {
+        match self.fields() {
+            [.., [], _, _, relay] => relay,
+            _ => &[],
+        }
+    }
+
+    /// The keys of the ports with this name behind all relays of a link.
+    #[must_use]
+    pub fn of_namesakes(link: &str, interface_id: &[u8]) -> RangeInclusive<Self> {
+        let behind = |relay: [u8; 16]| {
+            let mut fields: KeyFields<'_> = Default::default();
+            fields[KeyField::Link as usize] = link.as_bytes();
+            fields[KeyField::InterfaceId as usize] = interface_id;
+            fields[KeyField::OtherLinkLayersOrRelay as usize] = &relay;
+            Self::new(&fields)
+        };
+        behind([0; 16])..=behind([u8::MAX; 16])
     }
 
     /// The keys under which the host is indexed: this one and, if it has several link-layer addresses, one for each.
@@ -119,7 +145,7 @@ impl HostKey {
         several.into_iter().flatten().map(|link_layer| {
             let mut fields = self.fields();
             fields[KeyField::LinkLayer as usize] = link_layer;
-            fields[KeyField::OtherLinkLayers as usize] = &[];
+            fields[KeyField::OtherLinkLayersOrRelay as usize] = &[];
             fields
         })
     }
@@ -215,6 +241,17 @@ impl HostKey {
     #[must_use]
     pub fn is_port(&self) -> bool {
         !KeyField::Duid.is_in(self.shape()) && !KeyField::LinkLayer.is_in(self.shape())
+    }
+
+    /// Whether the key has none of the identifiers that relays add.
+    #[must_use]
+    pub fn is_without_port(&self) -> bool {
+        let port = [
+            KeyField::InterfaceId,
+            KeyField::RemoteId,
+            KeyField::SubscriberId,
+        ];
+        !port.iter().any(|field| field.is_in(self.shape()))
     }
 
     /// The link name, or empty if the host applies to all links.

@@ -144,7 +144,11 @@ impl Host {
         };
 
         let iaid = raw.iaid.map(u32::to_be_bytes);
-        let other_link_layers = raw.other_link_layers.concat();
+        let last_field = if raw.link_layer.is_empty() {
+            raw.relay.clone()
+        } else {
+            raw.other_link_layers.concat()
+        };
         let fields: KeyFields<'_> = [
             link.as_bytes(),
             &raw.interface_id,
@@ -153,7 +157,7 @@ impl Host {
             &raw.link_layer,
             &raw.duid,
             iaid.as_slice().as_flattened(),
-            &other_link_layers,
+            &last_field,
         ];
         Self::new(&raw.name, &fields, &[absolute, resolved].concat(), settings)
     }
@@ -230,6 +234,7 @@ impl From<&Host> for v1::Host {
             interface_id,
             remote_id,
             subscriber_id,
+            relay: host.key.relay().to_vec(),
             iaid: host.key.iaid(),
             other_link_layers: host.key.link_layers().skip(1).map(<[u8]>::to_vec).collect(),
             fixed: to_wire(fixed),

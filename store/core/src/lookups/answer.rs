@@ -195,11 +195,7 @@ pub(super) fn holds(machine: &Machine, query: &v1::HostQuery, prefix: Prefix) ->
 /// The query of a stored answer, and the keys that it has in this network.
 pub fn query_of(network: &Network, host: &Host) -> Option<(v1::HostQuery, AnswerKeys)> {
     let query = stored_query(host)?;
-    let keys = AnswerKeys::of_client(
-        network.link_named(&query.link)?,
-        &query.duid,
-        query.relay_data(),
-    )?;
+    let keys = AnswerKeys::of_client(network.link_named(&query.link)?, Identity::of_query(&query))?;
     Some((query, keys))
 }
 

@@ -28,7 +28,7 @@ impl<'m> Client<'m> {
     pub(super) fn new(machine: &'m Machine, query: &v1::HostQuery) -> Option<Self> {
         let network = machine.network()?;
         let link = network.link_named(&query.link)?;
-        let keys = AnswerKeys::of_client(link, &query.duid, query.relay_data())?;
+        let keys = AnswerKeys::of_client(link, Identity::of_query(query))?;
         Some(Self {
             machine,
             network,

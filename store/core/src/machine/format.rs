@@ -158,6 +158,8 @@ rules_since! { 7:
     weighs_evidence,
     /// A handover can replace an unconfirmed lease that its client has released.
     releases_prove_nothing,
+    /// Inner relays, MAC addresses and a missing identifier tell subscribers apart.
+    compares_all_evidence,
 }
 
 /// Maximum due leases handled per apply, and maximum leases freed per relationship. While work remains, the leader

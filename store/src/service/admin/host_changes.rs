@@ -137,6 +137,10 @@ impl AdminService {
         let count = check_put(&request)?;
         let guard = self.lock_hosts().await?;
 
+        if request.hosts.iter().any(|host| !host.relay.is_empty()) {
+            self.require_upgraded()?;
+        }
+
         if request.keep_inventory {
             let machine = &self.replica.lock().machine;
             for host in &mut request.hosts {

@@ -105,7 +105,7 @@ pub(super) fn is_client_of(machine: &Machine, key: &HostKey, lease: &Lease) -> b
 
     let client = Identifiers::of_lease(lease);
     let pseudo_duid = pseudo_duid_of(machine, lease).filter(|pseudo| pseudo == duid);
-    let identifiers: [(&[u8], &[u8]); 4] = [
+    let identifiers: [(&[u8], &[u8]); 5] = [
         (
             duid,
             pseudo_duid
@@ -113,6 +113,7 @@ pub(super) fn is_client_of(machine: &Machine, key: &HostKey, lease: &Lease) -> b
                 .unwrap_or(lease.binding.duid.as_bytes()),
         ),
         (interface_id, &path.interface_id),
+        (key.relay(), &path.relay),
         (remote_id, &path.remote_id),
         (subscriber_id, &path.subscriber_id),
     ];
@@ -142,5 +143,5 @@ fn pseudo_duid_of(machine: &Machine, lease: &Lease) -> Option<Vec<u8>> {
 fn answer_key_of(machine: &Machine, lease: &Lease) -> Option<HostKey> {
     let link = machine.network()?.link(lease.binding.link)?;
     let client = Identity::of(&lease.binding, lease.extra.as_ref());
-    Some(AnswerKeys::of_client(link, client.duid, client.relay)?.key)
+    Some(AnswerKeys::of_client(link, client)?.key)
 }

@@ -1,4 +1,4 @@
-//! Refuses to turn on `identify_by` while it would put several active clients on one line.
+//! Refuses changes that would put several active clients on one line, or give one reservation to several lines.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
@@ -62,8 +62,16 @@ fn describe(line: &Line, clients: &BTreeMap<Duid, Prefix>) -> String {
 
 /// The reasons to refuse a network, one per line of text.
 pub(super) fn check_network(machine: &Machine, new: &Network) -> Vec<String> {
+    let mut reasons = Vec::new();
+    for host in &new.hosts {
+        if let Some(reason) = missing_relay(machine, new, host) {
+            reasons.push(format!("host `{}`: {reason}", host.name));
+        }
+    }
+    reasons.truncate(SHOWN_MAX);
+
     let Some(old) = machine.network() else {
-        return Vec::new();
+        return reasons;
     };
 
     // Only the links whose `identify_by` is new or changed are checked.
@@ -91,7 +99,6 @@ pub(super) fn check_network(machine: &Machine, new: &Network) -> Vec<String> {
     }
     clients.retain(|_, clients| clients.len() > 1);
 
-    let mut reasons = Vec::new();
     for ((link, line), clients) in clients.iter().take(SHOWN_MAX) {
         reasons.push(format!(
             "link `{}`: identify_by: {}",
@@ -111,6 +118,25 @@ pub(super) fn check_network(machine: &Machine, new: &Network) -> Vec<String> {
         reasons.push(format!("host `{}`: {reason}", hosts[at].name));
     }
     reasons
+}
+
+/// The reason to refuse a new host that would match a line behind each relay of its link.
+pub(super) fn missing_relay(machine: &Machine, network: &Network, host: &Host) -> Option<String> {
+    let [_, _, remote_id, subscriber_id, ..] = host.key.fields();
+    let names_line = [remote_id, subscriber_id, host.key.relay()]
+        .iter()
+        .any(|field| !field.is_empty());
+    if names_line || !host.key.is_port() || machine.host_with(&host.key).is_some() {
+        return None;
+    }
+
+    // A link that was converted from Kea has an expression, and Kea's reservations name no relay.
+    let link = network.link_named(host.key.link())?;
+    (link.identify_by.as_deref() == IdentifyBy::named("interface_id").as_ref()).then(|| {
+        "interface_id: every relay of the link can have a port with this name; set `relay` to the address \
+         that `leasehold find` shows for the line"
+            .to_owned()
+    })
 }
 
 /// The reason to refuse each host that newly sets `identify_by`, by position.

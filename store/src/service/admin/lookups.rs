@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use leasehold_model::host::{Host, HostKey};
+use leasehold_model::identity::Identity;
 use leasehold_model::lookup::{AnswerKeys, describe_client};
 use leasehold_model::network::{Link, Network};
 use leasehold_model::search::Needle;
@@ -226,8 +227,7 @@ impl Client {
         let link = machine.network()?.link(lease.binding.link)?;
         let duid = lease.binding.duid.as_bytes();
 
-        let keys =
-            AnswerKeys::of_client(link, duid, lease.extra.as_ref().and_then(LeaseExtra::relay))?;
+        let keys = AnswerKeys::of_client(link, Identity::of(&lease.binding, lease.extra.as_ref()))?;
         if let Some(host) = machine.answer(&keys) {
             return Self::of_answer(machine, host);
         }

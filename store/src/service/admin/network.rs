@@ -385,6 +385,10 @@ impl AdminService {
         })
         .await?;
 
+        if network.hosts.iter().any(|host| !host.relay.is_empty()) {
+            self.require_upgraded()?;
+        }
+
         let concrete = self.expand(&network, &checked).await?;
         let host_warnings = self.check_hosts(&checked, &concrete).await?;
 

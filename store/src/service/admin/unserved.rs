@@ -181,10 +181,7 @@ impl Refused {
         }
 
         let holder = Identity::of(&lease.binding, lease.extra.as_ref());
-        let asker = Identity {
-            duid: &client.duid,
-            relay: client.relay_data(),
-        };
+        let asker = Identity::new(&client.duid, client.relay_data());
         let is_same_path = holder.relay.map_or(&[][..], |relay| relay.relay_chain)
             == asker.relay.map_or(&[][..], |relay| relay.relay_chain);
 

@@ -48,6 +48,10 @@ pub struct Relay {
     /// Empty if the relay sends none.
     pub interface_id: String,
     pub mac: Option<[u8; 6]>,
+    /// Empty if the relay sends none.
+    pub remote_id: String,
+    /// Whether its messages pass through a load balancer, and have the link-address that all such relays share.
+    pub is_balanced: bool,
 }
 
 impl Relay {
@@ -57,14 +61,34 @@ impl Relay {
             number,
             interface_id: interface_id.to_owned(),
             mac: None,
+            remote_id: String::new(),
+            is_balanced: false,
         }
     }
 
-    fn address(&self) -> Ipv6Addr {
+    #[must_use]
+    pub fn address(&self) -> Ipv6Addr {
         Ipv6Addr::new(0x2001, 0xdb8, 1, 0, 0, 0, 0, self.number)
     }
 
-    fn forward(&self, peer_address: Ipv6Addr, message: &[u8]) -> Vec<u8> {
+    /// Returns the source address and the datagram.
+    fn forward(&self, peer_address: Ipv6Addr, message: &[u8]) -> (Ipv6Addr, Vec<u8>) {
+        if !self.is_balanced {
+            return (
+                self.address(),
+                self.wrap(self.address(), peer_address, message),
+            );
+        }
+
+        let balancer = Self::new(0xba1, "");
+        let inner = self.wrap(Self::new(1, "").address(), peer_address, message);
+        let mut outer = balancer.wrap(Ipv6Addr::UNSPECIFIED, self.address(), &inner);
+        // The hop count.
+        outer[1] = 1;
+        (balancer.address(), outer)
+    }
+
+    fn wrap(&self, link_address: Ipv6Addr, peer_address: Ipv6Addr, message: &[u8]) -> Vec<u8> {
         let mut out = Vec::new();
         let mut write = || {
             let mut w = Writer::new(&mut out, 1400);
@@ -72,12 +96,18 @@ impl Relay {
                 msg::RELAY_FORWARD,
                 &RelayHeader {
                     hop_count: 0,
-                    link_address: self.address(),
+                    link_address,
                     peer_address,
                 },
             )?;
             if !self.interface_id.is_empty() {
                 w.option(opt::INTERFACE_ID, self.interface_id.as_bytes())?;
+            }
+            if !self.remote_id.is_empty() {
+                w.option(
+                    opt::REMOTE_ID,
+                    &[&[0, 0, 0, 9], self.remote_id.as_bytes()].concat(),
+                )?;
             }
             if let Some(mac) = self.mac {
                 w.option(opt::CLIENT_LINKLAYER_ADDR, &[&[0, 1], &mac[..]].concat())?;
@@ -208,7 +238,8 @@ impl Client {
             send(self.source(), message);
         }
         for relay in &self.relays {
-            send(relay.address(), &relay.forward(self.source(), message));
+            let (source, bytes) = relay.forward(self.source(), message);
+            send(source, &bytes);
         }
     }
 
@@ -330,7 +361,9 @@ impl Client {
         self.server = None;
     }
 
-    fn read(&self, reply: &SentReply) -> Option<(Response, Option<Vec<u8>>)> {
+    /// The response in a reply and its server DUID, unless it is for another exchange.
+    #[must_use]
+    pub fn read(&self, reply: &SentReply) -> Option<(Response, Option<Vec<u8>>)> {
         let payload = match reply.bytes.first() {
             Some(&msg::RELAY_REPLY) => {
                 unwrap_relay_reply(&reply.bytes)

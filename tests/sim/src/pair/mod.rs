@@ -257,6 +257,12 @@ impl Pair {
         }
     }
 
+    /// Ends an outage in which the store had no leader, so that cluster time continues from its last entry.
+    pub fn elect_leader(&mut self) {
+        self.clock = LeaderClock::start(self.machine.time(), self.now);
+        self.set_store_up(true);
+    }
+
     /// Commits nothing from frontends for a while, as with a slow disk. Heartbeats are still answered.
     pub fn stall_commits(&mut self, duration: Duration) {
         self.stalled_until = self.now + duration;

@@ -118,14 +118,7 @@ impl World {
                 self.fail("a frontend sent a Relay-reply that cannot be read".to_owned());
                 return;
             };
-            let innermost = reply
-                .levels
-                .last()
-                .expect("a Relay-reply has at least one level");
-            (
-                self.clients_at(innermost.header.peer_address),
-                reply.payload,
-            )
+            (self.recipients(to.address, &reply), reply.payload)
         } else {
             (self.clients_at(to.address), bytes)
         };
@@ -176,7 +169,7 @@ impl World {
     }
 
     /// The clients that receive datagrams for an address: its link-local owner, or all that have generated it.
-    fn clients_at(&self, address: Ipv6Addr) -> Vec<usize> {
+    pub(super) fn clients_at(&self, address: Ipv6Addr) -> Vec<usize> {
         match client_at(address) {
             Some(client) => Some(client)
                 .into_iter()

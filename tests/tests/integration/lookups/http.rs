@@ -64,6 +64,23 @@ pub(super) fn expect_output(cluster: &mut LocalCluster, args: &[&str], text: &st
 }
 
 #[test]
+fn the_lease_of_a_client_that_was_looked_up_can_be_reserved() {
+    let (Site { cluster, .. }, system) = &mut start("", "");
+    let answers = [json!({}), json!({ "prefixes": [FIRST] })];
+    for (number, answer) in (1..).zip(answers) {
+        let router = Router::new(number);
+        system.set(&router.duid(), 200, answer);
+        let mut router = router.bound(cluster);
+        let prefix = router.prefix();
+        expect_output(cluster, &["leases"], &prefix);
+
+        admin_json(cluster, &["lease", "reserve", &prefix]);
+        expect_output(cluster, &["hosts", "--source", "store"], &prefix);
+        router.repeat(cluster, RENEW, |router| router.prefix() == prefix);
+    }
+}
+
+#[test]
 fn the_answer_decides_what_a_client_gets_and_is_asked_for_once() {
     let (Site { cluster, .. }, system) = &mut start("", "");
     let [fixed, pooled, mut refused, mut unknown, local] = [1, 2, 3, 4, 5].map(Router::new);
@@ -321,7 +338,9 @@ fn one_duid_and_port_name_behind_two_relays_are_two_subscribers() {
     system.set("port-5", 200, "{}");
 
     // Frontends get events in order, so they have this before the answers below.
-    let add = format!("hosts add flat-5 --link lan --interface-id port-5 --prefix {RESERVED}");
+    let add = format!(
+        "hosts add flat-5 --link lan --relay ::1 --interface-id port-5 --prefix {RESERVED}"
+    );
     admin_json(cluster, &Vec::from_iter(add.split(' ')));
 
     let mut connect = |number, port, relay, peer| {
@@ -334,7 +353,7 @@ fn one_duid_and_port_name_behind_two_relays_are_two_subscribers() {
     assert_eq!(connect(1, "port-1", 2, 0x12), FIRST);
     assert_eq!(connect(1, "port-1", 3, 0x13), SECOND);
 
-    // A reservation names no relay, so the first line to ask gets it.
+    // Both relays send from one address, so the first line to ask gets it.
     assert_eq!(connect(5, "port-5", 2, 0x52), RESERVED);
     let from_pool = connect(5, "port-5", 3, 0x53);
     assert_ne!(from_pool, RESERVED);

@@ -213,6 +213,7 @@ fn rows(hosts: &[HostReservation]) -> Table {
             None => pairs(&[
                 cell("duid", &host.duid),
                 ("link_layer", non_empty(&host.macs.join(" "))),
+                cell("relay", &host.relay),
                 cell("interface_id", &host.interface_id),
                 cell("remote_id", &host.remote_id),
                 cell("subscriber_id", &host.subscriber_id),

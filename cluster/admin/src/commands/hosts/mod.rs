@@ -135,6 +135,9 @@ struct NewHost {
     /// Subscriber-Id sent by the relay.
     #[arg(long, value_name = "ID")]
     subscriber_id: Option<String>,
+    /// Address of the relay that sends this Interface-Id.
+    #[arg(long, value_name = "ADDRESS", requires = "interface_id")]
+    relay: Option<String>,
     /// Let any router with this identifier take over the reservation at once.
     #[arg(long, value_name = "IDENTIFIER", value_parser = ["interface_id", "remote_id", "subscriber_id"])]
     identify_by: Option<String>,
@@ -188,6 +191,7 @@ impl NewHost {
             ("interface_id", self.interface_id.as_slice()),
             ("remote_id", self.remote_id.as_slice()),
             ("subscriber_id", self.subscriber_id.as_slice()),
+            ("relay", self.relay.as_slice()),
             ("addresses", &self.address),
             ("prefixes", &self.prefix),
             ("hostname", self.hostname.as_slice()),

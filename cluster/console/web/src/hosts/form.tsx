@@ -36,6 +36,7 @@ const MAIN: HostField[] = [
 ];
 const OTHER: HostField[] = [
   { key: "interface_id", label: "Interface-Id" },
+  { key: "relay", label: "Relay", example: "2001:db8:1::2" },
   { key: "remote_id", label: "Remote-Id", example: "3561:olt-3" },
   { key: "subscriber_id", label: "Subscriber-Id" },
   { key: "identify_by", label: "Identify by", example: "interface_id" },

@@ -95,6 +95,7 @@ pub(super) fn ias_of<'m>(
         client_hash: None,
         limits: None,
         line: None,
+        device: None,
     })
 }
 

@@ -2,6 +2,7 @@
 
 use crate::codec::Ia;
 use leasehold_model::host::Host;
+use leasehold_model::identity::Device;
 use leasehold_model::session::Refused;
 use leasehold_proto::lease::{Confirmation, LeaseExtra, LeaseState};
 use leasehold_proto::lifetimes::LifetimeHint;
@@ -26,6 +27,8 @@ pub struct IaRef<'a> {
     pub limits: Option<&'a leasehold_model::network::Limits>,
     /// Set if the client is identified by its line. The line then decides which leases are the IA's.
     pub line: Option<&'a ClientLine>,
+    /// Set on links with `identify_by`. Where a line is unknown, another device's leases are not the IA's.
+    pub device: Option<&'a Device>,
 }
 
 /// The keyed hashes of a [`Line`](leasehold_model::line::Line) on a link.
@@ -283,6 +286,7 @@ impl<'a> IaRef<'a> {
             client_hash: None,
             limits: None,
             line: None,
+            device: None,
         }
     }
 }

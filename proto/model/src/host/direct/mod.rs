@@ -2,6 +2,8 @@
 //!
 //! Like `lease/direct`, it writes exactly the bytes that prost writes, and leaves anything unusual to prost.
 
+use super::KeyField;
+
 #[cfg(test)]
 mod tests;
 
@@ -48,7 +50,7 @@ impl Host {
 
         // Only prost writes the fields that the code below leaves out.
         if self.key.iaid().is_some()
-            || self.key.has_several_link_layers()
+            || KeyField::OtherLinkLayersOrRelay.is_in(self.key.shape())
             || !suffixes.is_empty()
             || !identify_by.is_empty()
             || answer.is_some()

@@ -13,6 +13,7 @@ fn host(mask: u32) -> v1::Host {
         forced: true,
     };
     v1::Host {
+        relay: Vec::new(),
         name: "printer".repeat(count(0)),
         duid: vec![2; 14 * count(1)],
         options: (count(2) > 0).then(|| v1::DhcpOptions {

@@ -98,6 +98,7 @@ fn check(c: &mut Checker, item: Item, network: &Network, raw: &v1::Host) -> Opti
     );
 
     check_identify_by(c, item, &host);
+    check_relay(c, item, raw, link);
 
     // The link could not be determined. Going on would treat the host as one for all links.
     if link.is_none() && c.errors.len() > before {
@@ -129,6 +130,20 @@ fn check_identify_by(c: &mut Checker, item: Item, host: &Host) {
         None => "expected `interface_id`, `remote_id` or `subscriber_id`".to_owned(),
     };
     c.fail(item, "identify_by", reason);
+}
+
+fn check_relay(c: &mut Checker, item: Item, raw: &v1::Host, link: Option<&Link>) {
+    let has_only_interface_id = raw.iaid.is_none()
+        && identifiers(raw).all(|(field, value, _)| value.is_empty() != (field == "interface_id"));
+
+    let reason = match raw.relay.len() {
+        0 => return,
+        16 if !has_only_interface_id => "requires `interface_id`, and no other identifier",
+        16 if link.is_none() => "requires the host's `link`",
+        16 => return,
+        _ => "expected an IPv6 address",
+    };
+    c.fail(item, "relay", reason);
 }
 
 fn check_count(c: &mut Checker, item: Item, count: usize) -> Option<()> {

@@ -4,7 +4,7 @@ use super::Machine;
 use crate::machine::tables::Hook;
 use leasehold_model::lookup::AnswerKeys;
 use leasehold_model::network::Link;
-use leasehold_proto::lease::{Lease, LeaseExtra};
+use leasehold_proto::lease::Lease;
 use leasehold_proto::types::Prefix;
 use leasehold_proto::v1::{self, ChangeKind};
 use prost::Message;
@@ -71,9 +71,8 @@ impl Machine {
 
     /// The keys under which the current format stores the answer for a lease's client.
     fn answer_keys_of(&self, link: &Link, lease: &Lease) -> Option<AnswerKeys> {
-        let duid = lease.binding.duid.as_bytes();
-        let relay = lease.extra.as_ref().and_then(LeaseExtra::relay);
-        let keys = AnswerKeys::of_client(link, duid, relay)?;
+        let client = self.cluster.client_of(&lease.binding, lease.extra.as_ref());
+        let keys = AnswerKeys::of_client(link, client)?;
 
         if self.cluster.format.keeps_subscribers_apart() {
             Some(keys)

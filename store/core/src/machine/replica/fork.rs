@@ -5,7 +5,6 @@
 use super::Machine;
 use crate::machine::rules::time_shift::TimeShift;
 use crate::machine::tables::{ReservationRecord, RowKey};
-use leasehold_model::identity::Identity;
 use leasehold_proto::lease::{Lease, LeaseState};
 use leasehold_proto::types::Prefix;
 use prost::Message;
@@ -97,8 +96,10 @@ impl Machine {
 
     fn is_same_subscriber(&self, own: &Lease, theirs: &Lease) -> bool {
         let link = own.binding.link;
-        let client = Identity::of(&own.binding, own.extra.as_ref());
-        let their_client = Identity::of(&theirs.binding, theirs.extra.as_ref());
+        let client = self.cluster.client_of(&own.binding, own.extra.as_ref());
+        let their_client = self
+            .cluster
+            .client_of(&theirs.binding, theirs.extra.as_ref());
 
         link == theirs.binding.link
             && client.is_same_subscriber(their_client, self.cluster.identify_by(link))

@@ -7,14 +7,17 @@ use super::margins::Margins;
 use super::records::Records;
 use super::row_key::RowKey;
 use crate::machine::format::Format;
+use leasehold_model::identity;
 use leasehold_model::line::IdentifyBy;
 use leasehold_model::network::Network;
 use leasehold_model::session::Span;
 use leasehold_proto::lease::Lease;
+use leasehold_proto::lease::LeaseExtra;
 use leasehold_proto::lifetimes::Timing;
 use leasehold_proto::reconfigure::ReconfigureSecret;
 use leasehold_proto::sabotage::{Mechanism, is_off};
 use leasehold_proto::time::ClusterTime;
+use leasehold_proto::types::BindingKey;
 use leasehold_proto::types::{ClusterId, FrontendId, LinkId, LogIndex, Prefix};
 use leasehold_proto::v1;
 use std::collections::BTreeSet;
@@ -78,6 +81,20 @@ impl Cluster {
     /// What identifies the lines of a link, if its clients go by line.
     pub(crate) fn identify_by(&self, link: LinkId) -> Option<&IdentifyBy> {
         self.network.as_ref()?.link(link)?.identify_by.as_deref()
+    }
+
+    /// The client of a lease or an update, to be compared with others as the current format does.
+    pub(crate) fn client_of<'a>(
+        &self,
+        binding: &'a BindingKey,
+        extra: Option<&'a LeaseExtra>,
+    ) -> identity::Identity<'a> {
+        let client = identity::Identity::of(binding, extra);
+        if self.format.compares_all_evidence() {
+            client
+        } else {
+            client.in_format_6()
+        }
     }
 
     /// `ClusterId::NONE` until the cluster is bootstrapped.

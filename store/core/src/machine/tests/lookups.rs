@@ -3,6 +3,7 @@
 use super::fixture::{Fixture, address, network};
 use crate::lookups::{LookupResult, RecentResults, Removals, Resolution, Verdict, answer};
 use crate::machine::{Command, Outcome};
+use leasehold_model::identity::Identity;
 use leasehold_model::lookup::AnswerKeys;
 use leasehold_proto::lease::{LeaseExtra, LeaseUpdate, RelayData, UpdateKind};
 use leasehold_proto::time::LocalTime;
@@ -21,7 +22,16 @@ fn site(identify_by: &str) -> Fixture {
 
 /// A router with this DUID and link-local address, on the first port of a relay.
 fn query(duid: u8, peer: u8, relay: u8) -> v1::HostQuery {
-    let options = [0, 18, 0, 1, 1, 0, 38, 0, 1, relay];
+    query_of_subscriber(duid, peer, relay, relay)
+}
+
+/// The query of `query(1, 1, 1)`, as a second relay of the same line forwards it.
+fn redundant_copy() -> v1::HostQuery {
+    query_of_subscriber(1, 1, 2, 1)
+}
+
+fn query_of_subscriber(duid: u8, peer: u8, relay: u8, subscriber: u8) -> v1::HostQuery {
+    let options = [0, 18, 0, 1, 1, 0, 38, 0, 1, subscriber];
     let relay_chain = [&[12, 0][..], &[relay; 16], &[peer; 16], &options].concat();
     let relay = RelayData {
         peer_address: Ipv6Addr::from([peer; 16]),
@@ -38,7 +48,7 @@ fn query(duid: u8, peer: u8, relay: u8) -> v1::HostQuery {
 
 fn keys(fx: &Fixture, query: &v1::HostQuery) -> AnswerKeys {
     let link = &fx.machine.network().unwrap().links[0];
-    AnswerKeys::of_client(link, &query.duid, query.relay_data()).unwrap()
+    AnswerKeys::of_client(link, Identity::of_query(query)).unwrap()
 }
 
 fn stored(fx: &Fixture, query: &v1::HostQuery) -> Option<Prefix> {
@@ -96,7 +106,7 @@ fn routers_with_one_duid_neither_share_nor_take_each_others_answers() {
     look_up(&mut fx, &first, &[0x100]);
     assert_eq!(stored(&fx, &twin), None);
     assert_eq!(
-        stored(&fx, &query(1, 1, 2)),
+        stored(&fx, &redundant_copy()),
         Some(address(0x100)),
         "a redundant relay"
     );
@@ -151,7 +161,7 @@ fn a_second_router_on_a_line_gets_its_own_lookup() {
 fn a_router_behind_redundant_relays_has_one_answer() {
     let mut fx = site("interface_id");
     look_up(&mut fx, &query(1, 1, 1), &[0x100]);
-    look_up(&mut fx, &query(1, 1, 2), &[0x200]);
+    look_up(&mut fx, &redundant_copy(), &[0x200]);
     assert_eq!(answer::after(&fx.machine, answer::NAME_PREFIX).count(), 1);
     assert_eq!(stored(&fx, &query(1, 1, 1)), Some(address(0x200)));
 }

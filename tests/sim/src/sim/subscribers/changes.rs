@@ -149,7 +149,8 @@ impl World {
                 && self.look_alike(line, to)
                 && self.subscribers.visited.contains(&(router, line))
         };
-        if from == to || self.lines().any(was_there) {
+        // So does a router that moves to a line without an identifier, or away from one.
+        if from == to || self.lines().any(was_there) || [from, to].contains(&Line::ANONYMOUS) {
             return;
         }
         self.counts.routers_moved += 1;
@@ -245,7 +246,9 @@ impl World {
         for (other_line, other) in self.subscribers.orders.clone() {
             let has_same_key = match order.source {
                 Source::Lookup => false,
-                Source::Line => other.source == Source::Line && self.look_alike(line, other_line),
+                Source::Line => {
+                    other.source == Source::Line && self.match_one_host(line, other_line)
+                }
                 Source::Router(router) => self.is_for_duid_of(other.source, router),
             };
             if has_same_key || other_line == line || other.prefix == order.prefix {
@@ -338,7 +341,12 @@ impl World {
             Source::Line if self.plan.access.has_subscriber_ids => {
                 host.subscriber_id = line.subscriber_id()
             }
-            Source::Line => host.interface_id = line.port(),
+            Source::Line => {
+                host.interface_id = line.port();
+                if self.names_relays() {
+                    host.relay = line.relay(0).octets().to_vec();
+                }
+            }
             Source::Router(router) => host.duid.clone_from(&self.clients[router].duid),
         }
         Some(host)

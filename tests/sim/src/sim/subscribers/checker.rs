@@ -52,6 +52,9 @@ impl World {
         let [router] = self.routers_on(line)[..] else {
             return None;
         };
+        if line == Line::ANONYMOUS {
+            return None;
+        }
         let prefix = self.prefix_of(router)?;
         let client = &self.clients[router];
         let (_, until) = client
@@ -108,11 +111,25 @@ impl World {
         if !access.is_calm || prefix.is_address() {
             return;
         }
+        if self.names_relays() && !self.was_ordered_for(prefix, line) {
+            self.fail(format!(
+                "{line:?} has {prefix}, which was ordered for another line"
+            ));
+        }
         if self.is_barred(&self.clients[router].duid) && !access.has_reservations {
             self.fail(format!(
                 "client {router} is served, although the system refuses it"
             ));
         }
+    }
+
+    /// False if a prefix outside the pools was only ever ordered for other lines, and not for a router.
+    fn was_ordered_for(&self, prefix: Prefix, line: Line) -> bool {
+        let orders = &self.subscribers.past_orders;
+        let network = self.store.reference.network();
+        network.is_some_and(|network| network.pools_at(prefix).next().is_some())
+            || orders.contains(&(line, Some(prefix)))
+            || orders.contains(&(line, None))
     }
 
     /// Checks a new router's prefixes after a whole Reply. If its line had two (R9), it gets both.
@@ -268,7 +285,7 @@ impl World {
             let is_fulfilled = owner.is_some_and(|(router, _)| {
                 let holder = self.subscribers.plugged[&router];
                 holder == line
-                    || order.source == Source::Line && self.look_alike(holder, line)
+                    || order.source == Source::Line && self.match_one_host(holder, line)
                     || self.is_for_duid_of(order.source, router)
             });
             if is_fulfilled {
@@ -296,6 +313,7 @@ impl World {
             let fields = host.key.fields();
             let matches = fields[KeyField::Duid as usize] == self.clients[router].duid
                 || fields[KeyField::InterfaceId as usize] == line.port()
+                    && [&[][..], &line.relay(0).octets()].contains(&host.key.relay())
                 || fields[KeyField::SubscriberId as usize] == line.subscriber_id();
             if matches != host.fixed.contains(&prefix) {
                 return false;

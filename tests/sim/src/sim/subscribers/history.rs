@@ -9,7 +9,6 @@ use leasehold_store_formats::history_record::{self, Clocks};
 use leasehold_store_formats::wall_clock::WallClock;
 
 use super::checker::Accepted;
-use crate::sim::network::client_address;
 use crate::sim::world::World;
 
 /// Without faults, a lease is committed well within this time.
@@ -76,7 +75,7 @@ impl World {
                     && holder
                         .path
                         .as_ref()
-                        .is_some_and(|path| path.peer_address == client_address(router).octets());
+                        .is_some_and(|path| self.is_sender(router, path));
                 if named == Some(line) {
                     // Without a recorded end, the expiry is that of the last renewal that the history has kept.
                     let unrecorded = if holding.end == "expired" {

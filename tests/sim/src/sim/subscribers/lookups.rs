@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use leasehold_model::host::HostKey;
+use leasehold_model::identity::Identity;
 use leasehold_model::lookup::AnswerKeys;
 use leasehold_model::relay_path;
 use leasehold_model::session::FromStore;
@@ -150,8 +151,8 @@ impl World {
         else {
             return;
         };
-        let keys = AnswerKeys::of_client(link, &query.duid, query.relay_data())
-            .expect("the DUID is valid");
+        let keys =
+            AnswerKeys::of_client(link, Identity::of_query(&query)).expect("the DUID is valid");
 
         let lookups = &self.subscribers.lookups;
         if !lookups.pending.contains_key(&keys.pending(&query.duid))

@@ -6,6 +6,7 @@ use rand::seq::IndexedRandom;
 use rand::{Rng, SeedableRng};
 
 use super::changes::AccessChange;
+use super::wiring::Line;
 use crate::sim::client::{Attachment, ClientPlan};
 use crate::sim::clock::{Nanos, ms, secs};
 use crate::sim::faults::{Fault, Path};
@@ -30,10 +31,30 @@ pub(in crate::sim) struct AccessPlan {
     pub(super) has_redundant_relays: bool,
     /// Two routers in three have the same DUID.
     pub(super) has_factory_duids: bool,
+    /// Those routers also have the same link-local address, and relays report MAC addresses.
+    pub(super) has_cloned_addresses: bool,
+    /// A load balancer forwards the messages of all relays, which have the same link-address.
+    pub(super) has_balancer: bool,
     pub(super) has_reservations: bool,
+    pub(super) has_named_relays: bool,
     pub(super) has_lookups: bool,
     /// Nothing fails, so nothing excuses a renumbering.
     pub(super) is_calm: bool,
+}
+
+impl AccessPlan {
+    /// Adds what makes subscribers look alike.
+    fn draw_confusions(&mut self, seed: u64) {
+        let mut rng = SmallRng::seed_from_u64(seed ^ 0x7477_696e);
+        self.has_balancer = rng.random_bool(0.25);
+        self.has_cloned_addresses = self.has_factory_duids && rng.random_bool(0.3);
+
+        // Nothing can be ordered for a line without an identifier.
+        if !self.has_reservations && !self.has_lookups && rng.random_bool(0.4) {
+            self.lines = Line::ANONYMOUS.0 + 1;
+        }
+        self.has_named_relays = rng.random_bool(0.7);
+    }
 }
 
 impl Plan {
@@ -50,7 +71,9 @@ impl Plan {
             has_reservations: rng.random_bool(0.6),
             has_lookups: rng.random_bool(0.4),
             is_calm: rng.random_bool(0.25),
+            ..AccessPlan::default()
         };
+        access.draw_confusions(seed);
         let flavours = [
             Alone, Any, Auto, Balanced, CommitWait, Roomy, Scarce, Scarce,
         ];

@@ -18,14 +18,30 @@ use crate::sim::network::client_address;
 use crate::sim::responses::Transmission;
 use crate::sim::world::{World, trace};
 
+use leasehold_frontend_core::codec::reply::RelayReply;
+
 pub(super) const FACTORY_DUID: [u8; 10] = [0, 3, 0, 1, 2, 0, 0, 0, 0xff, 0xff];
 
 /// A subscriber's line. Even and odd lines are on two access nodes, which name their ports alike.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Line(pub(super) usize);
 
+const BALANCER: Ipv6Addr = Ipv6Addr::new(0x2001, 0xdb8, 2, 0, 0, 0xb, 0, 1);
+const CLONED_ADDRESS: Ipv6Addr = Ipv6Addr::new(0xfe80, 0, 0, 0, 0xc, 0, 0, 1);
+
+fn mac_of(router: usize) -> [u8; 6] {
+    let [.., high, low] = router.to_be_bytes();
+    [2, 0, 0, 1, high, low]
+}
+
 impl Line {
+    /// The relay adds no identifier to the messages of this line. Few runs have it.
+    pub(super) const ANONYMOUS: Self = Self(8);
+
     pub(super) fn port(self) -> Vec<u8> {
+        if self == Self::ANONYMOUS {
+            return Vec::new();
+        }
         format!("port-{}", self.0 / 2).into_bytes()
     }
 
@@ -34,7 +50,7 @@ impl Line {
     }
 
     /// The address of the first or second relay of its access node.
-    fn relay(self, which: u16) -> Ipv6Addr {
+    pub(super) fn relay(self, which: u16) -> Ipv6Addr {
         let node = u16::from(self.0 % 2 == 1);
         Ipv6Addr::new(0x2001, 0xdb8, 2, 0, 0, 0xe, node, which)
     }
@@ -70,6 +86,56 @@ impl World {
         })
     }
 
+    fn peer_address(&self, router: usize) -> Ipv6Addr {
+        if self.plan.access.has_cloned_addresses && self.clients[router].duid == FACTORY_DUID {
+            CLONED_ADDRESS
+        } else {
+            client_address(router)
+        }
+    }
+
+    /// Whether relay data really came from this router.
+    pub(super) fn is_sender(&self, router: usize, path: &v1::RelayPath) -> bool {
+        path.peer_address == self.peer_address(router).octets()
+            && (path.link_layer.is_empty() || path.link_layer == mac_of(router))
+    }
+
+    /// The clients to which relays deliver a Relay-reply that was sent to `destination`.
+    pub(in crate::sim) fn recipients(
+        &self,
+        destination: Ipv6Addr,
+        reply: &RelayReply<'_>,
+    ) -> Vec<usize> {
+        let innermost = reply.levels.last().expect("a Relay-reply has a level");
+        if innermost.header.peer_address != CLONED_ADDRESS {
+            return self.clients_at(innermost.header.peer_address);
+        }
+
+        let relay = match &reply.levels[..] {
+            [outer, _] => outer.header.peer_address,
+            _ => destination,
+        };
+        let port = innermost
+            .options
+            .into_iter()
+            .find(|option| option.code == opt::INTERFACE_ID);
+        let path = v1::RelayPath {
+            relay: relay.octets().to_vec(),
+            interface_id: port.map_or(Vec::new(), |option| option.data.to_vec()),
+            ..Default::default()
+        };
+        let line = self.line_of(&path);
+
+        // Routers that have left the line ignore it, because their exchange is over.
+        let visits = self.subscribers.visited.iter();
+        visits
+            .filter(|(router, on)| {
+                Some(*on) == line && self.peer_address(*router) == CLONED_ADDRESS
+            })
+            .map(|(router, _)| *router)
+            .collect()
+    }
+
     /// Whether a lease was recorded for this client, or for an earlier router on its line.
     pub(in crate::sim) fn is_lease_of(&self, client: usize, lease: &Lease) -> bool {
         let mut path = None;
@@ -79,14 +145,23 @@ impl World {
 
         match path.zip(self.subscribers.plugged.get(&client)) {
             Some((path, line)) => {
-                path.peer_address == client_address(client).octets()
-                    || self.line_of(&path) == Some(*line)
+                self.is_sender(client, &path) || self.line_of(&path) == Some(*line)
             }
             None => lease.binding.duid.as_bytes() == self.clients[client].duid,
         }
     }
 
+    /// Whether reservations by Interface-Id name a relay. Those that an earlier release has stored do not.
+    pub(super) fn names_relays(&self) -> bool {
+        self.plan.access.has_named_relays && self.plan.upgrade_at == 0
+    }
+
     /// Whether one reservation matches both lines.
+    pub(super) fn match_one_host(&self, one: Line, other: Line) -> bool {
+        one == other || !self.names_relays() && self.look_alike(one, other)
+    }
+
+    /// Whether both lines have the same identifier.
     pub(super) fn look_alike(&self, one: Line, other: Line) -> bool {
         one == other || !self.plan.access.has_subscriber_ids && one.port() == other.port()
     }
@@ -169,33 +244,61 @@ impl World {
         let line = self.subscribers.plugged[&transmission.client];
         let port = line.port();
         let subscriber_id = line.subscriber_id();
-        let mut options = vec![RawOption {
-            code: opt::INTERFACE_ID,
-            data: &port,
-        }];
-        if access.has_subscriber_ids {
-            options.push(RawOption {
-                code: opt::SUBSCRIBER_ID,
-                data: &subscriber_id,
-            });
+        let link_layer = [&[0, 1], &mac_of(transmission.client)[..]].concat();
+
+        let has_identifier = line != Line::ANONYMOUS;
+        let mut options = Vec::new();
+        for (is_sent, code, data) in [
+            (has_identifier, opt::INTERFACE_ID, &port),
+            (
+                has_identifier && access.has_subscriber_ids,
+                opt::SUBSCRIBER_ID,
+                &subscriber_id,
+            ),
+            (
+                access.has_cloned_addresses,
+                opt::CLIENT_LINKLAYER_ADDR,
+                &link_layer,
+            ),
+        ] {
+            if is_sent {
+                options.push(RawOption { code, data });
+            }
         }
 
         for which in 0..=u16::from(access.has_redundant_relays) {
-            let header = RelayHeader {
-                hop_count: 0,
-                link_address: line.relay(which),
-                peer_address: client_address(transmission.client),
-            };
-            let level = ForwardLevel {
-                header,
+            let mut source = line.relay(which);
+            let mut levels = vec![ForwardLevel {
+                header: RelayHeader {
+                    hop_count: 0,
+                    link_address: source,
+                    peer_address: self.peer_address(transmission.client),
+                },
                 options: &options,
-            };
+            }];
+            if access.has_balancer {
+                levels[0].header.link_address = Line(0).relay(0);
+                let header = RelayHeader {
+                    hop_count: 1,
+                    link_address: Ipv6Addr::UNSPECIFIED,
+                    peer_address: source,
+                };
+                levels.insert(
+                    0,
+                    ForwardLevel {
+                        header,
+                        options: &[],
+                    },
+                );
+                source = BALANCER;
+            }
+
             let mut bytes = Vec::new();
-            encode_relay_forward(&[level], &mut Writer::new(&mut bytes, 1400), |w| {
+            encode_relay_forward(&levels, &mut Writer::new(&mut bytes, 1400), |w| {
                 w.raw(message)
             })
             .expect("the message is far below the limit");
-            self.send_to_frontends(transmission, bytes, line.relay(which), false);
+            self.send_to_frontends(transmission, bytes, source, false);
         }
     }
 }

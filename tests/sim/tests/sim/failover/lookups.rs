@@ -26,7 +26,7 @@ fn accept(pair: &mut Pair, client: &Client) {
     store_answer(pair, query, v1::Host::default());
 }
 
-fn store_answer(pair: &mut Pair, query: v1::HostQuery, host: v1::Host) {
+pub(super) fn store_answer(pair: &mut Pair, query: v1::HostQuery, host: v1::Host) {
     let mut resolution = Resolution::new("crm", query);
     resolution.receive(
         &pair.machine,

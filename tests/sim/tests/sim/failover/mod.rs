@@ -9,6 +9,7 @@ mod imported;
 mod journal;
 mod lifetimes;
 mod lines;
+mod lookalikes;
 mod lookups;
 mod reconciliation;
 mod reserved_lines;

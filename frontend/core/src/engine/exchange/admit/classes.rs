@@ -15,6 +15,7 @@ use crate::engine::leases::ClientLine;
 use crate::engine::packet::Interface;
 use leasehold_model::expression::{Evaluator, Facts, RelayFacts, ValueExpression};
 use leasehold_model::host::Host;
+use leasehold_model::identity::Device;
 use leasehold_model::network::{Class, ClientField, ClientTest, Limits, Link, Network};
 use leasehold_proto::lifetimes::LifetimeHint;
 use leasehold_proto::v1::TraceEvent;
@@ -30,6 +31,8 @@ pub(crate) struct ClientProfile {
     pub(crate) client_hash: u64,
     /// Set if it is identified by its line.
     pub(crate) line: Option<ClientLine>,
+    /// Set on links with `identify_by`.
+    pub(crate) device: Option<Device>,
     pub(crate) host: Option<Arc<Host>>,
     pub(crate) classes: Classes,
     /// Overrides the link's limits.

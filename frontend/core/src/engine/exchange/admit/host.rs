@@ -9,8 +9,8 @@ use crate::engine::exchange::message::{Sender, listed_prefixes};
 use crate::engine::leases::Leases;
 use leasehold_model::host::{Host, HostKey, KeyField, KeyFields};
 use leasehold_model::line::{Line, PSEUDO_DUID_TYPE, has_pseudo_duid};
-use leasehold_model::lookup::AnswerKeys;
 use leasehold_model::network::Link;
+use leasehold_model::relay_path::inner_relay;
 use leasehold_model::session::HOST_KEYS_MAX;
 use smallvec::SmallVec;
 use std::sync::Arc;
@@ -22,6 +22,7 @@ pub(crate) fn find(
     leases: &Leases,
     link: &Link,
     sender: Sender<'_, '_>,
+    line: Option<&Line>,
     iaids: impl Iterator<Item = u32> + Clone,
 ) -> Result<Option<Arc<Host>>, Discard> {
     let hosts = leases.fixed().hosts().ok_or(Discard::NoConfiguration)?;
@@ -35,7 +36,29 @@ pub(crate) fn find(
         // Any other host is left to the attempt with the client's own DUID.
         (!is_by_value || has_pseudo_duid(&host.key)).then_some(host)
     });
-    Ok(found.cloned())
+    if found.is_some_and(|host| !is_only_for_duid(&host.key)) {
+        return Ok(found.cloned());
+    }
+
+    // A line outranks a DUID, which routers on other lines may have too.
+    let of_line = found.and_then(|_| {
+        try_fields(link, sender, |mut fields, _, _| {
+            fields[KeyField::Duid as usize] = &[];
+            hosts.find(fields, &[], iaids.clone())
+        })
+    });
+    if let Some(host) = of_line
+        && link.line_setting_of(host).is_some()
+    {
+        return Ok(Some(Arc::clone(host)));
+    }
+
+    let of_line = line.and_then(|line| line::host_behind_other_relay(leases, link, sender, line));
+    Ok(of_line.or(found.cloned()))
+}
+
+fn is_only_for_duid(key: &HostKey) -> bool {
+    KeyField::Duid.is_in(key.shape()) && key.is_without_port() && !has_pseudo_duid(key)
 }
 
 /// Every key under which the sender could have a host or an answer to a lookup.
@@ -59,10 +82,7 @@ pub(crate) fn keys_of(
     });
 
     if link.lookup.is_some()
-        && let Some(answer) = sender
-            .message
-            .client_id
-            .and_then(|duid| AnswerKeys::new(link, duid, sender.peer_address(), line))
+        && let Some(answer) = line::answer_keys(link, sender, line)
     {
         keys.push(answer.key);
         keys.extend(answer.alias);
@@ -91,6 +111,9 @@ fn try_fields<T>(
         levels.iter().rev().find_map(key).unwrap_or_default()
     };
 
+    let peers = levels.iter().map(|level| level.header.peer_address);
+    let access_relay = relay.map(|_| inner_relay(peers).unwrap_or(packet.source).octets());
+
     // The fields are in the order of `KeyField`.
     let mut key = [
         link.name.as_bytes(),
@@ -101,7 +124,7 @@ fn try_fields<T>(
         &[],
         duid,
         &[],
-        &[],
+        access_relay.as_slice().as_flattened(),
     ];
 
     if let Some(setting) = &link.identify_by {

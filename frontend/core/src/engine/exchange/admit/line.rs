@@ -1,16 +1,19 @@
 //! Identifies a client by its access line, on links and for hosts with `identify_by` (docs/guides/providers.md).
 
-use crate::codec::{Discard, IaKind, MessageKind};
+use crate::codec::{Discard, IaKind, MessageKind, RelayChain};
 use crate::engine::exchange::message::{Sender, listed_prefixes};
 use crate::engine::exchange::relay_data;
 use crate::engine::leases::{ClientLine, Leases, LineMatch};
 use leasehold_model::host::{Access, Host, Reservation};
-use leasehold_model::identity::Identity;
+use leasehold_model::identity::{Device, Identity};
 use leasehold_model::line::{IdentifyBy, Line};
+use leasehold_model::lookup::AnswerKeys;
 use leasehold_model::network::Link;
-use leasehold_proto::lease::RelayData;
+use leasehold_proto::lease::LeaseState;
+use leasehold_proto::time::LocalTime;
 use leasehold_proto::types::{Iaid, Prefix};
 use smallvec::SmallVec;
+use std::sync::Arc;
 
 /// The sender's line, unless its message lacks the identifier.
 pub(crate) fn of_sender(setting: &IdentifyBy, sender: Sender<'_, '_>) -> Option<Line> {
@@ -42,14 +45,6 @@ pub(crate) fn find_leases(
     }
 
     let duid = message.client_id.unwrap_or_default();
-    let relay = RelayData {
-        peer_address: sender.peer_address(),
-        ..RelayData::NONE
-    };
-    let router = Identity {
-        duid,
-        relay: Some(relay),
-    };
 
     let is_listed = |iaid, prefix| {
         message
@@ -72,14 +67,95 @@ pub(crate) fn find_leases(
         .iter()
         .map(|ia| (ia.kind, Iaid(ia.iaid)))
         .collect();
-    let mut found = records.client_line(link.id, router, line, &ias);
+    let has_reserved_namesake = host.is_none() && namesakes(leases, link, line).next().is_some();
+    let mut found = with_identity(sender, |router| {
+        records.client_line(link.id, router, line, &ias, has_reserved_namesake)
+    })
+    .expect("the line was read from the same data");
 
     // A router that has been replaced cannot end its successor's leases.
     if !matches!(message.kind, MessageKind::Release | MessageKind::Decline) {
-        records.find_predecessors(&mut found, (link.id, duid), &ias, is_listed, is_usable);
+        let client = (link.id, duid, &device_of(sender));
+        records.find_predecessors(&mut found, client, &ias, is_listed, is_usable);
     }
 
     Ok(found)
+}
+
+pub(crate) fn device_of(sender: Sender<'_, '_>) -> Device {
+    let link_layer = sender.relay.and_then(RelayChain::client_link_layer);
+    Device::new(sender.peer_address(), link_layer)
+}
+
+/// The keys under which the answer to the sender's lookup is stored.
+pub(crate) fn answer_keys(
+    link: &Link,
+    sender: Sender<'_, '_>,
+    line: Option<&Line>,
+) -> Option<AnswerKeys> {
+    if line.is_some_and(|line| !line.scope.is_empty()) {
+        return with_identity(sender, |client| AnswerKeys::new(link, client, line))?;
+    }
+    AnswerKeys::new(link, Identity::new(sender.message.client_id?, None), line)
+}
+
+/// The hosts that name a port like this line's, behind any relay.
+fn namesakes<'l>(
+    leases: &'l Leases,
+    link: &'l Link,
+    line: &'l Line,
+) -> impl Iterator<Item = &'l Arc<Host>> {
+    let is_per_relay = !line.scope.is_empty();
+    let hosts = is_per_relay.then(|| leases.fixed().hosts()).flatten();
+    hosts
+        .into_iter()
+        .flat_map(|hosts| hosts.namesakes(&link.name, &line.value))
+}
+
+/// The host that names the sender's line by the other of two redundant relays. That takes a promise through the
+/// named relay: the holder of a reservation that has just moved is on another line.
+pub(crate) fn host_behind_other_relay(
+    leases: &Leases,
+    link: &Link,
+    sender: Sender<'_, '_>,
+    line: &Line,
+) -> Option<Arc<Host>> {
+    let mut hosts = namesakes(leases, link, line).peekable();
+    hosts.peek()?;
+
+    let is_held_by = |client: Identity<'_>, prefix: Prefix| {
+        let reservation = leases.records().reservation(prefix);
+        let holder = reservation.and_then(|reservation| leases.fixed().client_of(reservation));
+        holder.is_some_and(|holder| holder.is_same_subscriber(client, link.identify_by.as_deref()))
+    };
+    with_identity(sender, |client| {
+        hosts
+            .find(|host| host.fixed.iter().any(|prefix| is_held_by(client, *prefix)))
+            .cloned()
+    })?
+}
+
+/// Whether a host that the sender matches is in use by another subscriber, and so is not meant for the sender.
+pub(crate) fn is_host_of_another(
+    leases: &Leases,
+    now: LocalTime,
+    link: &Link,
+    sender: Sender<'_, '_>,
+    host: &Host,
+) -> bool {
+    let now = leases.session().cluster_time_at_most(now);
+    let is_in_use = |reservation: &Reservation| {
+        let lease = reservation.lease.as_ref();
+        reservation.access == Access::Open
+            && lease.is_some_and(|lease| {
+                lease.state == LeaseState::Active && now.is_none_or(|now| now < lease.valid_until)
+            })
+    };
+
+    host.fixed.iter().any(|&prefix| {
+        leases.records().reservation(prefix).is_some_and(is_in_use)
+            && is_leased_elsewhere(leases, link, sender, Some(host), prefix)
+    })
 }
 
 /// Calls `read` with what a lease would record about the sender.
@@ -87,10 +163,7 @@ fn with_identity<T>(sender: Sender<'_, '_>, read: impl FnOnce(Identity<'_>) -> T
     let duid = sender.message.client_id?;
     let source = (sender.packet.source, sender.packet.source_port);
     relay_data::read(sender.relay, source, |relay| {
-        read(Identity {
-            duid,
-            relay: Some(relay),
-        })
+        read(Identity::new(duid, Some(relay)))
     })
 }
 
@@ -228,6 +301,6 @@ fn has_value_of_holder(
     let holder = leases
         .fixed()
         .line_of(leases.records().reservation(prefix)?)?;
-    let Identity { duid, relay } = holder.identity();
+    let Identity { duid, relay, .. } = holder.identity();
     Some(setting.line_of_lease(relay, duid)?.value == of_sender(setting, sender)?.value)
 }

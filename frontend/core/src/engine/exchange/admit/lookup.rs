@@ -3,7 +3,7 @@
 //! The store's leader asks the outside system and commits the answer as a host. Other outcomes are not stored, so they
 //! are remembered here for the rest of the exchange. The leader merges repeated queries.
 
-use super::host;
+use super::{host, line};
 use crate::codec::wire::opt;
 use crate::codec::{Discard, MessageKind};
 use crate::engine::exchange::message::{Sender, listed_prefixes};
@@ -12,7 +12,7 @@ use crate::engine::exchange::responder::recent::RecentMap;
 use crate::engine::leases::Leases;
 use leasehold_model::host::Host;
 use leasehold_model::line::{Line, port_of};
-use leasehold_model::lookup::{AnswerKeys, LinkLookup};
+use leasehold_model::lookup::LinkLookup;
 use leasehold_model::network::{Link, Network};
 use leasehold_model::session::ToStore;
 use leasehold_proto::time::LocalTime;
@@ -77,7 +77,7 @@ impl Queries {
     ) -> Result<Admission<'l>, Discard> {
         let message = client.sender.message;
         let duid = message.client_id.ok_or(Discard::LookupRefused)?;
-        let keys = AnswerKeys::new(client.link, duid, client.sender.peer_address(), client.line)
+        let keys = line::answer_keys(client.link, client.sender, client.line)
             .ok_or(Discard::LookupRefused)?;
 
         let hosts = leases.fixed().hosts();

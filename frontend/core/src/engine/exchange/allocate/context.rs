@@ -14,6 +14,7 @@ use crate::engine::exchange::relay_data;
 use crate::engine::leases::{ClientLine, IaRef, KnownLease, Leases, NoLease};
 use crate::engine::packet::Packet;
 use leasehold_model::host::Host;
+use leasehold_model::identity::Device;
 use leasehold_model::network::{Limits, Link, Relationship};
 use leasehold_model::pool::Pool;
 use leasehold_proto::lease::{LeaseExtra, RelayData, StoredExtra};
@@ -53,6 +54,8 @@ pub(crate) struct Context<'a, 'm> {
     pub(crate) client_hash: u64,
     /// Set if the client is identified by its line.
     pub(crate) line: Option<&'a ClientLine>,
+    /// Set on links with `identify_by`.
+    pub(crate) device: Option<&'a Device>,
     pub(crate) local: &'a LocalNetwork,
     /// The Reconfigure options to include in the response.
     pub(crate) reconfigure: Offer,
@@ -105,6 +108,7 @@ impl<'a, 'm> Context<'a, 'm> {
             client_hash: Some(self.client_hash),
             limits: self.limits,
             line: self.line,
+            device: self.device,
         }
     }
 

@@ -48,7 +48,7 @@ pub(super) fn answer(
 
 /// The host for one IA. If the message's host has an IAID, its other IAs may match other hosts.
 fn host_of(cx: &Context<'_, '_>, leases: &Leases, ia: &Ia<'_>) -> Option<Arc<Host>> {
-    host::find(leases, cx.link, cx.sender(), std::iter::once(ia.iaid)).ok()?
+    host::find(leases, cx.link, cx.sender(), None, std::iter::once(ia.iaid)).ok()?
 }
 
 fn answer_host(

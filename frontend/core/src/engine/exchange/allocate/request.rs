@@ -194,18 +194,35 @@ impl IaLeases {
             existing.orphaned.len() + existing.disallowed.len() + count_unusable(cx, &known);
         existing.previous = previous::find(cx, leases, ia, &known);
 
-        if ia.kind == IaKind::Na {
-            return existing;
-        }
-
-        if !existing.kept.is_empty() {
+        if ia.kind == IaKind::Pd && !existing.kept.is_empty() {
             existing.follow_hints(cx, leases, ia, &known);
-        } else if let Some(previous) = existing.previous
+        } else if ia.kind == IaKind::Pd
+            && let Some(previous) = existing.previous
             && !listed_prefixes(ia).any(|listed| listed == previous)
         {
             existing.add_better_lengths(cx, ia, |lengths| lengths.contains(&previous.len_bits()));
         }
+
+        // A Request without leases follows no Advertise, so its client may be using any of them.
+        let is_starting =
+            cx.message.kind == MessageKind::Solicit || listed_prefixes(ia).next().is_some();
+        if existing.kept.len() > 1 && is_starting {
+            existing.drop_surplus(ia, &known);
+        }
         existing
+    }
+
+    /// R9: keeps the leases that the client lists, or else the one that lasts longest, and those that it got together with
+    /// them. A client that was sent both leases from a partition would renew both for ever.
+    fn drop_surplus(&mut self, ia: &Ia<'_>, known: &[KnownLease]) {
+        let is_listed = |lease: &KnownLease| listed_prefixes(ia).any(|it| it == lease.prefix);
+        let kept = || known.iter().filter(|it| self.kept.contains(&it.prefix));
+        let Some(best) = kept().max_by_key(|it| (is_listed(it), it.valid_until, it.prefix)) else {
+            return;
+        };
+
+        let used = kept().filter(|it| is_listed(it) || it.last_contact == best.last_contact);
+        self.kept = used.map(|lease| lease.prefix).collect();
     }
 
     /// Applies the hints of a client that already has prefixes (PD-04, PD-05, RFC 8168 §3.2):

@@ -538,6 +538,7 @@ impl<'e> Handler<'e> {
             duid,
             client_hash: profile.client_hash,
             line: profile.line.as_ref(),
+            device: profile.device.as_ref(),
             local: self.local,
             reconfigure: self.exchange.reconfigures.offer(
                 message,

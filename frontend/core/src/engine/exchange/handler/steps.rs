@@ -19,6 +19,8 @@ use crate::engine::exchange::responder::selection::ClientIdentity;
 use crate::engine::packet::Packet;
 use crate::engine::relays;
 use leasehold_model::host::Host;
+use leasehold_model::network::Link;
+use leasehold_proto::v1;
 use leasehold_proto::v1::{LookupOutcome, UnservedReason};
 use std::sync::Arc;
 
@@ -251,7 +253,7 @@ impl<'e> Handler<'e> {
 
         let topology = location.topology;
         let iaids = sender.message.ias.iter().map(|ia| ia.iaid);
-        let host = host::find(self.leases, location.link(), sender, iaids)?;
+        let host = host::find(self.leases, location.link(), sender, identity.line, iaids)?;
         let (host, listed, query) =
             match self.apply_lookup(location, sender, identity, host, trigger)? {
                 Admission::Serve(host, listed) => (host, listed, None),
@@ -298,35 +300,51 @@ impl<'e> Handler<'e> {
             )?;
         }
 
-        if let Some(tag) = query {
-            let describe = || lookup::query(network, link, sender, &classes);
-            let is_held = self.exchange.queries.ask(self.now, link.id, tag, describe)
-                && self.hold(tag.message, WaitReason::Answer, sender.packet);
-            if is_held {
-                return Ok(None);
-            }
-
-            let name = link.lookup.as_ref().map_or("", |lookup| &lookup.name);
-            self.exchange.unserved.current.set_lookup(
-                name,
-                tag.message,
-                LookupOutcome::Unspecified,
-                "",
-            );
-            return Err(Discard::LookupPending);
-        }
-
         let line = identity
             .line
             .map(|line| line::find_leases(self.leases, link, sender, host.as_deref(), line))
             .transpose()?;
+
+        if let Some(tag) = query {
+            // Of the copies from redundant relays, the one that shows the line's leases must wait for the answer.
+            let is_ambiguous = line.as_ref().is_some_and(|line| line.is_ambiguous);
+            let describe = || lookup::query(network, link, sender, &classes);
+            self.await_lookup(link, tag, describe, sender, is_ambiguous)?;
+            return Ok(None);
+        }
+
         Ok(Some(ClientProfile {
             line,
+            device: link.identify_by.is_some().then(|| line::device_of(sender)),
             host,
             classes,
             limits,
             client_hash: identity.hash,
         }))
+    }
+
+    /// Sends a query and holds the message for its result. With `yields`, a copy that is waiting already stays instead.
+    fn await_lookup(
+        &mut self,
+        link: &Link,
+        tag: v1::QueryTag,
+        describe: impl FnOnce() -> v1::HostQuery,
+        sender: Sender<'_, '_>,
+        yields: bool,
+    ) -> Result<(), Discard> {
+        let waiting = self.exchange.hold_queue.find(tag.message);
+        let keeps_copy = yields && matches!(waiting, Some((_, WaitReason::Answer)));
+
+        if self.exchange.queries.ask(self.now, link.id, tag, describe)
+            && (keeps_copy || self.hold(tag.message, WaitReason::Answer, sender.packet))
+        {
+            return Ok(());
+        }
+
+        let name = link.lookup.as_ref().map_or("", |lookup| &lookup.name);
+        let unserved = &mut self.exchange.unserved.current;
+        unserved.set_lookup(name, tag.message, LookupOutcome::Unspecified, "");
+        Err(Discard::LookupPending)
     }
 
     /// Applies the link's lookup, unless the client has a reservation or addresses another server.
@@ -340,9 +358,14 @@ impl<'e> Handler<'e> {
         trigger: Trigger<'_>,
     ) -> Result<Admission<'t>, Discard> {
         let link = topology.link(link);
-        let (Some(lookup), None) = (&link.lookup, &host) else {
+        let Some(lookup) = &link.lookup else {
             return Ok(Admission::Serve(host, &[]));
         };
+        if let Some(own) = &host
+            && !line::is_host_of_another(self.leases, self.now, link, sender, own)
+        {
+            return Ok(Admission::Serve(host, &[]));
+        }
 
         if sender
             .message

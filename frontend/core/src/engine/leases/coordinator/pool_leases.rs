@@ -10,7 +10,7 @@ use crate::engine::leases::records::{NewAssignment, Record};
 use leasehold_proto::lease::{LeaseExtra, LeaseState};
 use leasehold_proto::lifetimes::{LifetimeHint, Promise, Timers};
 use leasehold_proto::sabotage::{Mechanism, is_off};
-use leasehold_proto::time::{Lifetime, LocalTime};
+use leasehold_proto::time::{ClusterTime, Lifetime, LocalTime};
 use leasehold_proto::types::{PoolId, Prefix};
 use std::time::Duration;
 
@@ -194,7 +194,7 @@ impl Leases {
         effects: &mut ReplyEffects,
     ) -> Option<LeaseTerms> {
         let Extension { at, pool, promise } = self.extension(now, ia, prefix, lifetimes)?;
-        let contact = self.session.cluster_time_at_most(now)?;
+        let contact = self.next_contact(now, at, extra.is_some())?;
         let config = self.table.network().pool(pool)?;
         let needs_commit = config.commit_wait_ms > 0;
 
@@ -215,6 +215,14 @@ impl Leases {
             self.add_commit_wait(pool, at, effects);
         }
         Some(lease_terms(prefix, &promise))
+    }
+
+    /// The time of a new contact with the client of record `at`. The store shows the router that was heard last, and a
+    /// contact during a store outage is dated ahead of cluster time, so the clock alone does not order them.
+    fn next_contact(&self, now: LocalTime, at: u32, has_news: bool) -> Option<ClusterTime> {
+        let previous = self.table.records().get(at)?.contact();
+        let earliest = previous + Duration::from_millis(has_news.into());
+        Some(self.session.cluster_time_at_most(now)?.max(earliest))
     }
 
     /// The remaining lifetimes of a lease that was extended within its pool's `cache_threshold`. Promises nothing
@@ -476,6 +484,7 @@ impl Leases {
             link: pool.link,
             client_hash: None,
             line: None,
+            device: None,
             ..ia
         };
         self.extension(now, ia, prefix, LifetimeHint::default())

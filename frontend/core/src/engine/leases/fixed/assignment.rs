@@ -8,6 +8,7 @@ use crate::engine::leases::records::Records;
 use crate::engine::leases::session::Session;
 use crate::engine::leases::table::LeaseTable;
 use leasehold_model::host::{Access, Holder, Host, Reservation};
+use leasehold_model::identity::Identity;
 use leasehold_proto::lease::{LeaseExtra, LeaseState, LeaseUpdate, UpdateKind};
 use leasehold_proto::lifetimes::LifetimeHint;
 use leasehold_proto::sabotage::{Mechanism, is_off};
@@ -206,6 +207,19 @@ impl Fixed {
             &lease.binding,
             lease.extra.as_ref(),
         )))
+    }
+
+    /// The client that was last promised a reservation since its present host has had it.
+    pub(crate) fn client_of<'a>(&'a self, reservation: &'a Reservation) -> Option<Identity<'a>> {
+        if let Some(promise) = self.new_holders.get(&reservation.prefix)
+            && promise.base_version == reservation.since
+        {
+            return Some(Identity::of(&promise.binding, promise.extra.as_ref()));
+        }
+
+        let lease = reservation.lease.as_ref()?;
+        (lease.created >= reservation.since)
+            .then(|| Identity::of(&lease.binding, lease.extra.as_ref()))
     }
 
     /// Releases or declines a reserved address or prefix. Returns whether it could be the client's fixed lease; the

@@ -5,8 +5,11 @@
 use leasehold_model::host::{Host, HostIndex, HostKey, KeyField, KeyFields};
 use leasehold_model::lookup::AnswerKeys;
 use smallvec::SmallVec;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+
+/// Bounds the search among the relays that have a port of one name.
+const NAMESAKES_MAX: usize = 256;
 
 #[derive(Debug, Default)]
 pub(crate) struct Hosts {
@@ -15,6 +18,8 @@ pub(crate) struct Hosts {
     from_store: HostIndex<u32>,
     /// The keys of answers, by [`AnswerKeys::alias`].
     by_alias: BTreeMap<HostKey, HostKey>,
+    /// The keys that name a relay.
+    with_relay: BTreeSet<HostKey>,
     /// The shapes of all keys ever added, in ascending order of precedence.
     shapes: Vec<u8>,
     /// While set, the store's hosts from other loads than this one are hidden, because they may be outdated.
@@ -93,6 +98,23 @@ impl Hosts {
             .then_some(host)
     }
 
+    /// The hosts that name a port with this Interface-Id, each behind its relay.
+    pub(crate) fn namesakes(
+        &self,
+        link: &str,
+        interface_id: &[u8],
+    ) -> impl Iterator<Item = &Arc<Host>> + use<'_> {
+        let may_have_some =
+            !self.with_relay.is_empty() && interface_id.len() <= usize::from(u8::MAX);
+        let keys = may_have_some.then(|| HostKey::of_namesakes(link, interface_id));
+
+        keys.into_iter()
+            .flat_map(|keys| self.with_relay.range(keys))
+            .take(NAMESAKES_MAX)
+            .map(HostKey::as_bytes)
+            .filter_map(|key| self.from_file.get(key).or_else(|| self.stored(key)))
+    }
+
     /// The stored answer to a client's lookup.
     pub(crate) fn answer(&self, keys: &AnswerKeys) -> Option<&Arc<Host>> {
         let by_alias = || self.stored(self.by_alias.get(keys.alias.as_ref()?)?.as_bytes());
@@ -124,9 +146,10 @@ impl Hosts {
     pub(super) fn set_file_hosts(&mut self, hosts: &[Arc<Host>]) {
         self.from_file = HostIndex::with_capacity(hosts.len());
         for host in hosts {
-            self.add_shapes_of(&host.key);
+            self.index(&host.key);
             self.from_file.insert(host, ());
         }
+        self.forget_removed_relays();
     }
 
     pub(super) fn put(&mut self, host: &Arc<Host>, load: u32) {
@@ -137,7 +160,7 @@ impl Hosts {
                     self.by_alias.insert(alias, host.key.clone());
                 }
             }
-            None => self.add_shapes_of(&host.key),
+            None => self.index(&host.key),
         }
         self.from_store.insert(host, load);
     }
@@ -145,6 +168,9 @@ impl Hosts {
     pub(super) fn remove(&mut self, key: &HostKey) {
         self.remove_alias(key);
         self.from_store.remove(key);
+        if self.with_key(key).is_none() {
+            self.with_relay.remove(key);
+        }
     }
 
     fn remove_alias(&mut self, key: &HostKey) {
@@ -164,9 +190,19 @@ impl Hosts {
         self.from_store.retain(|seen_in| seen_in == load);
         self.by_alias
             .retain(|_, key| self.from_store.get(key.as_bytes()).is_some());
+        self.forget_removed_relays();
     }
 
-    fn add_shapes_of(&mut self, key: &HostKey) {
+    fn forget_removed_relays(&mut self) {
+        let mut keys = std::mem::take(&mut self.with_relay);
+        keys.retain(|key| self.with_key(key).is_some());
+        self.with_relay = keys;
+    }
+
+    fn index(&mut self, key: &HostKey) {
+        if !key.relay().is_empty() {
+            self.with_relay.insert(key.clone());
+        }
         if !self.shapes.contains(&key.shape()) {
             self.add_shapes(key.variants().map(|variant| variant.shape()));
         }

@@ -16,7 +16,10 @@ impl Records {
     pub(in crate::engine::leases) fn belongs(&self, at: u32, ia: IaRef<'_>) -> bool {
         match ia.line {
             Some(line) => self.belongs_on_line(at, ia, line),
-            None => self.binding_of(at).is_some_and(|key| IaRef::of(key) == ia),
+            None => {
+                self.binding_of(at).is_some_and(|key| IaRef::of(key) == ia)
+                    && self.may_be_of_device(at, ia)
+            }
         }
     }
 
@@ -44,6 +47,8 @@ impl Records {
         let mut found = self.clients.find(&self.slab, self.client_of(ia), subset);
         if let Some(line) = ia.line {
             self.restrict_to_line(&mut found, ia, line, matches!(subset, Subset::FreedBy(..)));
+        } else if ia.device.is_some() {
+            found.retain(|at| self.may_be_of_device(*at, ia));
         }
         self.read(found)
     }

@@ -7,7 +7,7 @@ use super::Records;
 use super::clients::{ClientRef, Found, Subset};
 use super::record::Record;
 use crate::engine::leases::api::{ClientLine, IaRef, LineKey};
-use leasehold_model::identity::Identity;
+use leasehold_model::identity::{Device, Identity};
 use leasehold_model::line::{IdentifyBy, Line};
 use leasehold_model::network::Link;
 use leasehold_proto::lease::{Lease, LeaseState, RelayData, StoredExtra};
@@ -197,13 +197,14 @@ impl Records {
     }
 
     /// Finds the records of the line from which a client has sent a message. This is the indexed form of
-    /// [`Identity::is_same_subscriber`].
+    /// [`Identity::is_same_subscriber`]. `has_reserved_namesake` is set if a host names its port behind another relay.
     pub(crate) fn client_line(
         &self,
         link: LinkId,
         router: Identity<'_>,
         line: &Line,
         ias: &[(IaKind, Iaid)],
+        has_reserved_namesake: bool,
     ) -> ClientLine {
         let duid = router.duid;
         let LineKey { value, scope } = self.line_key(link, line);
@@ -242,7 +243,7 @@ impl Records {
             is_ambiguous: false,
         };
 
-        line.is_ambiguous = self.is_ambiguous(&line, router, ias);
+        line.is_ambiguous = self.is_ambiguous(&line, router, ias, has_reserved_namesake);
         line
     }
 
@@ -253,6 +254,7 @@ impl Records {
         line: &ClientLine,
         router: Identity<'_>,
         ias: &[(IaKind, Iaid)],
+        has_reserved_namesake: bool,
     ) -> bool {
         for kind in [IaKind::Pd, IaKind::Na] {
             if !ias.iter().any(|(requested, _)| *requested == kind) {
@@ -265,8 +267,12 @@ impl Records {
                 .on_line(line)
                 .filter(|record| record.binding.kind == kind)
             {
-                let is_usable =
-                    record.state() != LeaseState::Free && !self.is_reserved(record.prefix());
+                let is_reserved = self.is_reserved(record.prefix());
+                if is_reserved && has_reserved_namesake {
+                    continue;
+                }
+
+                let is_usable = record.state() != LeaseState::Free && !is_reserved;
                 if is_usable || is_of_router(record, router) {
                     return false;
                 }
@@ -276,7 +282,7 @@ impl Records {
                 .lines
                 .of_namesakes(line)
                 .filter_map(|at| self.binding_of(at));
-            if others.any(|binding| binding.kind == kind) {
+            if has_reserved_namesake || others.any(|binding| binding.kind == kind) {
                 return true;
             }
         }
@@ -290,7 +296,7 @@ impl Records {
     pub(crate) fn find_predecessors(
         &self,
         line: &mut ClientLine,
-        (link, duid): (LinkId, &[u8]),
+        (link, duid, device): (LinkId, &[u8], &Device),
         ias: &[(IaKind, Iaid)],
         is_listed: impl Fn(Iaid, Prefix) -> bool,
         is_usable: impl Fn(Prefix) -> bool,
@@ -305,6 +311,7 @@ impl Records {
                 client_hash: None,
                 limits: None,
                 line: Some(line),
+                device: Some(device),
             };
 
             // An IA with a lease takes over only what it lists. Its client may be using that one, because the partner
@@ -353,7 +360,7 @@ impl Records {
         };
         let is_own = IaRef::of(binding) == ia;
         let Some(key) = self.lines.key_of(at) else {
-            return is_own;
+            return is_own && self.may_be_of_device(at, ia);
         };
 
         let is_predecessor = || {
@@ -368,6 +375,16 @@ impl Records {
             && (is_own || is_predecessor())
     }
 
+    /// False if the record is of another router with the IA's DUID.
+    pub(super) fn may_be_of_device(&self, at: u32, ia: IaRef<'_>) -> bool {
+        let Some(device) = ia.device else {
+            return true;
+        };
+        let extra = self.slab.get(at).and_then(Record::extra);
+        let recorded = extra.and_then(|extra| extra.with_relay(Device::of_lease)?);
+        recorded.is_none_or(|recorded| recorded.may_be(device))
+    }
+
     /// Turns the records that were found by an IA's binding into those that are the IA's on its line.
     pub(super) fn restrict_to_line(
         &self,
@@ -376,7 +393,7 @@ impl Records {
         line: &ClientLine,
         is_free: bool,
     ) {
-        found.retain(|at| self.lines.key_of(*at).is_none());
+        found.retain(|at| self.lines.key_of(*at).is_none() && self.may_be_of_device(*at, ia));
         for at in self.lines.of(line) {
             let has_state = self
                 .slab
@@ -398,11 +415,7 @@ impl Records {
 
 fn is_of_router(record: &Record, router: Identity<'_>) -> bool {
     let duid = record.binding.duid.as_bytes();
-    let is_same = |relay: RelayData<'_>| {
-        router.is_same_router(Identity {
-            duid,
-            relay: Some(relay),
-        })
-    };
+    let is_same = |relay: RelayData<'_>| router.is_heard_twice(Identity::new(duid, Some(relay)));
+
     record.extra().and_then(|extra| extra.with_relay(is_same)) == Some(true)
 }

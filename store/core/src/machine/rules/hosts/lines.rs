@@ -60,9 +60,10 @@ pub(super) fn claim(
     };
 
     let setting = host_setting(cluster, hosts, &record, link);
+    let client = cluster.client_of(&update.binding, update.extra.as_ref());
     let is_holder = holder.includes(
         link,
-        claimant.identity(),
+        client,
         setting.as_deref().or(cluster.identify_by(link)),
     );
     let is_in_use = record
@@ -93,9 +94,7 @@ pub(super) fn claim(
             record.shared.holder = Some(holder)
         }
         // The router has taken the reservation along to another line.
-        (Access::Only(_), false)
-            if is_used_only_by(obstacles, &record, &holder, claimant.identity()) =>
-        {
+        (Access::Only(_), false) if is_used_only_by(obstacles, &record, &holder, client) => {
             record.shared.holder = Some(claimant)
         }
         _ => return None,
@@ -131,7 +130,7 @@ fn is_used_only_by(
             return false;
         };
         let extra = lease.extra.as_ref();
-        if !router.is_same_router(Identity::of(&lease.binding, extra)) {
+        if !router.is_same_router(cluster.client_of(&lease.binding, extra)) {
             return false;
         }
 

@@ -18,7 +18,6 @@ use crate::machine::rules::ranges::selection::held_by_others;
 use crate::machine::tables::{
     Cluster, LeaseTable, PoolTable, RangeTable, RangeUse, ReservationTable,
 };
-use leasehold_model::identity::Identity;
 use leasehold_model::session::{Inquiry, UpdateRefusal};
 use leasehold_proto::lease::{Confirmation, Lease, LeaseExtra, LeaseState, LeaseUpdate};
 use leasehold_proto::sabotage::{Mechanism, is_off};
@@ -123,8 +122,8 @@ fn has_same_binding(cluster: &Cluster, record: &Lease, claim: &LeaseUpdate) -> b
 }
 
 fn is_of_other_line(cluster: &Cluster, record: &Lease, claim: &LeaseUpdate) -> bool {
-    let recorded = Identity::of(&record.binding, record.extra.as_ref());
-    let claimant = Identity::of(&claim.binding, claim.extra.as_ref());
+    let recorded = cluster.client_of(&record.binding, record.extra.as_ref());
+    let claimant = cluster.client_of(&claim.binding, claim.extra.as_ref());
     cluster.format.keeps_subscribers_apart()
         && !claimant.is_same_subscriber(recorded, cluster.identify_by(record.binding.link))
 }

@@ -8,7 +8,6 @@
 use super::writer::LeaseWriter;
 use crate::machine::outcome::Applied;
 use crate::machine::tables::{Conflict, ConflictKind};
-use leasehold_model::identity::Identity;
 use leasehold_proto::lease::{Lease, LeaseState, LeaseUpdate, UpdateKind};
 use leasehold_proto::types::{BindingKey, Epoch, PoolId, Prefix};
 
@@ -57,8 +56,8 @@ pub(super) fn is_on_two_lines(
         .is_some_and(|session| session.acked_index < record.version);
     let are_both_valid = record.state == LeaseState::Active
         && cluster.time < record.valid_until.min(update.valid_until);
-    let recorded = Identity::of(&record.binding, record.extra.as_ref());
-    let reported = Identity::of(&update.binding, update.extra.as_ref());
+    let recorded = cluster.client_of(&record.binding, record.extra.as_ref());
+    let reported = cluster.client_of(&update.binding, update.extra.as_ref());
 
     // A plain renewal of a pool lease does not repeat its relay data.
     let is_comparable = reported.relay.is_some() || update.pool == PoolId(0);

@@ -6,7 +6,6 @@ use crate::machine::outcome::{Applied, Audience};
 use crate::machine::rules::changes::record_replacement;
 use crate::machine::rules::membership::{leases_belong_to_lines, left_at};
 use crate::machine::tables::{Cluster, PoolState, PoolTable};
-use leasehold_model::identity::Identity;
 use leasehold_model::session::UpdateRefusal;
 use leasehold_proto::lease::{Confirmation, Lease, LeaseExtra, LeaseState, LeaseUpdate};
 use leasehold_proto::lifetimes::expires_at;
@@ -48,8 +47,8 @@ pub(crate) fn is_same_assignment(cluster: &Cluster, record: &Lease, update: &Lea
 /// late reports.
 fn is_on_same_line(cluster: &Cluster, record: &Lease, update: &LeaseUpdate) -> bool {
     let setting = cluster.identify_by(record.binding.link);
-    let recorded = Identity::of(&record.binding, record.extra.as_ref());
-    let reported = Identity::of(&update.binding, update.extra.as_ref());
+    let recorded = cluster.client_of(&record.binding, record.extra.as_ref());
+    let reported = cluster.client_of(&update.binding, update.extra.as_ref());
 
     leases_belong_to_lines(cluster, record.binding.link)
         && record.binding.link == update.binding.link
@@ -68,8 +67,8 @@ pub(crate) fn is_from_earlier_router(
         return false;
     }
 
-    let recorded = Identity::of(&record.binding, record.extra.as_ref());
-    let reported = Identity::of(&update.binding, update.extra.as_ref());
+    let recorded = cluster.client_of(&record.binding, record.extra.as_ref());
+    let reported = cluster.client_of(&update.binding, update.extra.as_ref());
     record.binding != update.binding
         || !reported.is_same_router(recorded)
         || !reported.is_same_subscriber(recorded, cluster.identify_by(record.binding.link))
