@@ -127,6 +127,21 @@ fn a_factory_duid_without_an_identifier_gets_its_own_prefix() {
 }
 
 #[test]
+fn the_leases_of_other_routers_do_not_count_against_one_without_an_identifier() {
+    let mut pair = site();
+    let mut anonymous = router(100, "");
+    for number in 1..=10 {
+        let mut other = router(number, &format!("p{number}"));
+        other.duid.clone_from(&anonymous.duid);
+        boot(&mut pair, &mut other);
+        assert_renews(&mut pair, &mut other);
+    }
+
+    boot(&mut pair, &mut anonymous);
+    assert_renews(&mut pair, &mut anonymous);
+}
+
+#[test]
 fn a_line_outranks_a_shared_duid() {
     let mut pair = site();
     let mut by_line = router(1, "p1");

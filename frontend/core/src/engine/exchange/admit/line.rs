@@ -35,7 +35,7 @@ pub(crate) fn find_leases(
     sender: Sender<'_, '_>,
     host: Option<&Host>,
     line: &Line,
-) -> Result<ClientLine, Discard> {
+) -> Result<Option<ClientLine>, Discard> {
     let records = leases.records();
     let message = sender.message;
 
@@ -68,10 +68,12 @@ pub(crate) fn find_leases(
         .map(|ia| (ia.kind, Iaid(ia.iaid)))
         .collect();
     let has_reserved_namesake = host.is_none() && namesakes(leases, link, line).next().is_some();
-    let mut found = with_identity(sender, |router| {
+    let found = with_identity(sender, |router| {
         records.client_line(link.id, router, line, &ias, has_reserved_namesake)
-    })
-    .expect("the line was read from the same data");
+    });
+    let Some(mut found) = found else {
+        return Ok(None);
+    };
 
     // A router that has been replaced cannot end its successor's leases.
     if !matches!(message.kind, MessageKind::Release | MessageKind::Decline) {
@@ -79,7 +81,7 @@ pub(crate) fn find_leases(
         records.find_predecessors(&mut found, client, &ias, is_listed, is_usable);
     }
 
-    Ok(found)
+    Ok(Some(found))
 }
 
 pub(crate) fn device_of(sender: Sender<'_, '_>) -> Device {

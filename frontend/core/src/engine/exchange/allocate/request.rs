@@ -213,7 +213,7 @@ impl IaLeases {
     }
 
     /// R9: keeps the leases that the client lists, or else the one that lasts longest, and those that it got together with
-    /// them. A client that was sent both leases from a partition would renew both for ever.
+    /// them. A client that was sent both leases from a partition would renew both forever.
     fn drop_surplus(&mut self, ia: &Ia<'_>, known: &[KnownLease]) {
         let is_listed = |lease: &KnownLease| listed_prefixes(ia).any(|it| it == lease.prefix);
         let kept = || known.iter().filter(|it| self.kept.contains(&it.prefix));

@@ -300,10 +300,10 @@ impl<'e> Handler<'e> {
             )?;
         }
 
-        let line = identity
-            .line
-            .map(|line| line::find_leases(self.leases, link, sender, host.as_deref(), line))
-            .transpose()?;
+        let line = match identity.line {
+            Some(line) => line::find_leases(self.leases, link, sender, host.as_deref(), line)?,
+            None => None,
+        };
 
         if let Some(tag) = query {
             // Of the copies from redundant relays, the one that shows the line's leases must wait for the answer.

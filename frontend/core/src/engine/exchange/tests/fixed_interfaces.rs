@@ -359,3 +359,22 @@ fn one_load_balancing_partner_answers_all_interfaces_of_a_host() {
     answered.sort_unstable();
     assert_eq!(answered, [0, 16]);
 }
+
+// Covers R10.
+#[test]
+fn an_outdated_pool_record_does_not_keep_an_open_reservation_from_its_host() {
+    const IN_POOL: &str = "2001:db8:1::1810";
+    let mut fx = Fixture::new();
+    fx.lease(IN_POOL, OTHER_DUID, 1, LeaseState::Active);
+    let laptop = v1::Host {
+        fixed: vec![prefix(IN_POOL).into()],
+        ..by_mac(&[WIRELESS])
+    };
+    reserve(&mut fx, &laptop, &Access::Open);
+
+    let request = Msg::bare(msg::REQUEST)
+        .client(WIRED_DUID)
+        .server(SERVER_DUID);
+    let reply = fx.send(request.na(1, &[])).expect("a Reply");
+    assert_eq!(reply.na().one(), prefix(IN_POOL));
+}

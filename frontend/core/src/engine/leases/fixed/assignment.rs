@@ -177,8 +177,11 @@ impl Fixed {
             ));
         }
 
-        let (binding, state, extra) = match &records.reservations.get(prefix)?.lease {
+        let reservation = records.reservations.get(prefix)?;
+        let (binding, state, extra) = match &reservation.lease {
             Some(lease) => (&lease.binding, lease.state, lease.extra.as_ref()),
+            // The pool lease is free. Its record may not show that, if its pool has moved to other frontends.
+            None if reservation.access == Access::Open => return None,
             None => {
                 let (binding, state) = records.binding_and_state(prefix)?;
                 (binding, state, None)

@@ -105,14 +105,24 @@ impl Records {
 
     /// The non-Free leases of the client or its line on its link; `None` if it has no record.
     pub(in crate::engine::leases) fn counts_of_client(&self, ia: IaRef<'_>) -> Option<LeaseCounts> {
-        let Some(line) = ia.line else {
-            return self.clients.counts(&self.slab, self.client_of(ia));
-        };
-
-        let mut counts = None::<LeaseCounts>;
-        for record in self.on_line(line) {
-            counts.get_or_insert_default().count(record.category());
+        match ia.line {
+            Some(line) => count(self.on_line(line)),
+            None if ia.device.is_some() => {
+                let mut found = self
+                    .clients
+                    .find(&self.slab, self.client_of(ia), Subset::Held);
+                found.retain(|at| self.may_be_of_device(*at, ia));
+                count(self.read(found))
+            }
+            None => self.clients.counts(&self.slab, self.client_of(ia)),
         }
-        counts
     }
+}
+
+fn count<'r>(records: impl Iterator<Item = &'r Record>) -> Option<LeaseCounts> {
+    let mut counts = None::<LeaseCounts>;
+    for record in records {
+        counts.get_or_insert_default().count(record.category());
+    }
+    counts
 }
