@@ -24,6 +24,8 @@ const LOOKUP_ADDRESS: &str = "[::1]:8099";
 const MOVE_INTERVAL_SECS: u64 = 20;
 /// Visitors whose numbers differ only in this bit have the same port name, and arrive close together.
 const RELAY_BIT: u32 = 2;
+/// The source address of all visitors' messages, so a reservation matches both ports with its name.
+const RELAY: &str = "2001:db8:1::9";
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Provider {
@@ -63,7 +65,11 @@ impl Provider {
     /// The keys and values by which a reservation matches a visitor.
     pub(super) fn host_keys(self, visitor: u32) -> Vec<(&'static str, String)> {
         if self.reserves_ports {
-            vec![("link", "far".to_owned()), ("interface_id", port(visitor))]
+            vec![
+                ("link", "far".to_owned()),
+                ("relay", RELAY.to_owned()),
+                ("interface_id", port(visitor)),
+            ]
         } else {
             vec![("duid", duid(visitor))]
         }
