@@ -304,12 +304,7 @@ fn a_hosts_history_omits_other_routers_with_its_duid() {
 
     let add = ["hosts", "add", "flat", "--allow-lease-loss"];
     let keys = ["--interface-id", "port-1", "--prefix", RESERVED];
-    let refused = admin(&cluster, &[&add[..], &keys].concat());
-    assert!(!refused.status.success(), "{refused:?}");
-    let output = [refused.stdout, refused.stderr].concat();
-    check_contains(String::from_utf8(output).unwrap(), "set `relay`").unwrap();
-
-    admin_json(&cluster, &[&add[..], &keys, &["--relay", "::1"]].concat());
+    admin_json(&cluster, &[&add[..], &keys].concat());
     let earlier = own.prefix();
     own.bound(&mut cluster);
 
@@ -339,4 +334,39 @@ fn reserving_a_lease_says_when_the_next_router_will_not_inherit_it() {
     assert!(output.status.success(), "{output:?}");
     let warning = String::from_utf8_lossy(&output.stderr);
     check_contains(warning.into(), "a replacement router").unwrap();
+}
+
+#[test]
+fn a_reservation_by_interface_id_names_the_relay_of_its_only_line() {
+    let (mut cluster, _dir) = start();
+    assert!(identify_by_line(&cluster).status.success());
+    for (number, port) in [(1, "port-1"), (2, "port-2"), (3, "port-2")] {
+        let router = Router::new(number).on_line(port);
+        let router = router.behind(number, number.into()).bound(&mut cluster);
+        until(&mut cluster, "the lease", |cluster| {
+            let leases = admin_json(cluster, &["leases"]);
+            check_contains(leases.to_string(), &router.prefix())
+        });
+    }
+    let add = |port| {
+        [
+            "hosts",
+            "add",
+            "flat",
+            "--interface-id",
+            port,
+            "--prefix",
+            RESERVED,
+        ]
+    };
+
+    let refused = admin(&cluster, &add("port-2"));
+    assert!(!refused.status.success(), "{refused:?}");
+    let output = [refused.stdout, refused.stderr].concat();
+    check_contains(String::from_utf8(output).unwrap(), "set `relay`").unwrap();
+
+    admin_json(&cluster, &add("port-1"));
+    let hosts = admin_json(&cluster, &["hosts"]);
+    check_contains(hosts.to_string(), r#""relay":"::1""#).unwrap();
+    assert_eq!(admin_json(&cluster, &add("port-1"))["unchanged"], 1);
 }

@@ -14,6 +14,7 @@ use tonic::Status;
 
 use super::host_refusals::{self, Refusals, stored};
 use super::limits::check_size;
+use super::port_hosts;
 use super::{AdminService, errors, reservations};
 use crate::replica::SharedReplica;
 use crate::service::audit::AuditedCall;
@@ -137,8 +138,12 @@ impl AdminService {
         let count = check_put(&request)?;
         let guard = self.lock_hosts().await?;
 
-        if request.hosts.iter().any(|host| !host.relay.is_empty()) {
-            self.require_upgraded()?;
+        match self.require_upgraded() {
+            Ok(()) => port_hosts::add_relays(&self.replica.lock().machine, &mut request.hosts),
+            Err(refusal) if request.hosts.iter().any(|host| !host.relay.is_empty()) => {
+                return Err(refusal);
+            }
+            Err(_) => {}
         }
 
         if request.keep_inventory {

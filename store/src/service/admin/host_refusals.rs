@@ -9,6 +9,7 @@ use leasehold_proto::v1::{self, HostRefusal, HostResult};
 use leasehold_proto_grpc::digest::host_digest;
 use leasehold_store_core::machine::Machine;
 
+use super::port_hosts;
 use super::{lease_loss, lines};
 use crate::replica::SharedReplica;
 
@@ -28,7 +29,7 @@ pub(super) fn of_put(replica: &SharedReplica, request: &v1::PutHostsRequest) -> 
         refused.insert(at, HostResult::refused(HostRefusal::Unspecified, why));
     }
 
-    for (at, why) in missing_relays(&replica.lock().machine, request) {
+    for (at, why) in port_hosts::ambiguous_in(&replica.lock().machine, &request.hosts) {
         refused.insert(at, HostResult::refused(HostRefusal::Invalid, why));
     }
 
@@ -176,25 +177,6 @@ fn joint_lease_losses(machine: &Machine, request: &v1::PutHostsRequest) -> BTree
         }
     }
     losses
-}
-
-/// The reason for rejecting each host that needs a relay, by position in the request.
-fn missing_relays(machine: &Machine, request: &v1::PutHostsRequest) -> BTreeMap<usize, String> {
-    let Some(network) = machine.network() else {
-        return BTreeMap::new();
-    };
-
-    let (positions, ports): (Vec<usize>, Vec<_>) = (0..)
-        .zip(&request.hosts)
-        .filter(|(_, raw)| !raw.interface_id.is_empty() && raw.relay.is_empty())
-        .unzip();
-    let refusal = |host: Host| lines::missing_relay(machine, network, &host);
-
-    positions
-        .into_iter()
-        .zip(network.check_hosts(ports))
-        .filter_map(|(at, host)| Some((at, refusal(host.ok()?)?)))
-        .collect()
 }
 
 /// The reason for rejecting each host whose line has several active clients, by position in the request.

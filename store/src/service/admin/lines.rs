@@ -1,18 +1,18 @@
-//! Refuses changes that would put several active clients on one line, or give one reservation to several lines.
+//! Refuses to turn on `identify_by` while it would put several active clients on one line.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Bound;
 use std::sync::Arc;
 
 use leasehold_model::host::{Host, KeyField};
 use leasehold_model::line::{IdentifyBy, Line};
 use leasehold_model::network::Network;
 use leasehold_model::options::format_bytes;
-use leasehold_proto::lease::{Lease, LeaseExtra, LeaseState};
+use leasehold_proto::lease::{Lease, LeaseExtra};
 use leasehold_proto::types::{Duid, LinkId, Prefix};
 use leasehold_store_core::machine::Machine;
 
 use super::lease_loss::is_client_of;
+use super::port_hosts::{self, active_leases};
 
 /// Maximum lines that are described.
 const SHOWN_MAX: usize = 8;
@@ -21,16 +21,6 @@ const HINT: &str = "choose an identifier that tells them apart, or end the lease
 
 /// The clients on each line, each with one of its leases.
 type Clients = BTreeMap<(LinkId, Line), BTreeMap<Duid, Prefix>>;
-
-fn active_leases(machine: &Machine) -> impl Iterator<Item = Arc<Lease>> {
-    let fixed = machine
-        .reservations_above(None)
-        .filter_map(|reservation| machine.fixed_lease(reservation));
-    machine
-        .leases_from(Bound::Unbounded)
-        .chain(fixed)
-        .filter(|lease| lease.state == LeaseState::Active)
-}
 
 fn line_of(setting: &IdentifyBy, lease: &Lease) -> Option<Line> {
     setting.line_of_lease(
@@ -62,16 +52,8 @@ fn describe(line: &Line, clients: &BTreeMap<Duid, Prefix>) -> String {
 
 /// The reasons to refuse a network, one per line of text.
 pub(super) fn check_network(machine: &Machine, new: &Network) -> Vec<String> {
-    let mut reasons = Vec::new();
-    for host in &new.hosts {
-        if let Some(reason) = missing_relay(machine, new, host) {
-            reasons.push(format!("host `{}`: {reason}", host.name));
-        }
-    }
-    reasons.truncate(SHOWN_MAX);
-
     let Some(old) = machine.network() else {
-        return reasons;
+        return Vec::new();
     };
 
     // Only the links whose `identify_by` is new or changed are checked.
@@ -99,6 +81,7 @@ pub(super) fn check_network(machine: &Machine, new: &Network) -> Vec<String> {
     }
     clients.retain(|_, clients| clients.len() > 1);
 
+    let mut reasons = Vec::new();
     for ((link, line), clients) in clients.iter().take(SHOWN_MAX) {
         reasons.push(format!(
             "link `{}`: identify_by: {}",
@@ -114,29 +97,12 @@ pub(super) fn check_network(machine: &Machine, new: &Network) -> Vec<String> {
     }
 
     let hosts: Vec<&Host> = new.hosts.iter().map(Arc::as_ref).collect();
-    for (at, reason) in check_hosts(machine, &hosts).into_iter().take(SHOWN_MAX) {
+    let mut refused = check_hosts(machine, &hosts);
+    refused.extend(port_hosts::ambiguous(machine, &hosts));
+    for (at, reason) in refused.into_iter().take(SHOWN_MAX) {
         reasons.push(format!("host `{}`: {reason}", hosts[at].name));
     }
     reasons
-}
-
-/// The reason to refuse a new host that would match a line behind each relay of its link.
-pub(super) fn missing_relay(machine: &Machine, network: &Network, host: &Host) -> Option<String> {
-    let [_, _, remote_id, subscriber_id, ..] = host.key.fields();
-    let names_line = [remote_id, subscriber_id, host.key.relay()]
-        .iter()
-        .any(|field| !field.is_empty());
-    if names_line || !host.key.is_port() || machine.host_with(&host.key).is_some() {
-        return None;
-    }
-
-    // A link that was converted from Kea has an expression, and Kea's reservations name no relay.
-    let link = network.link_named(host.key.link())?;
-    (link.identify_by.as_deref() == IdentifyBy::named("interface_id").as_ref()).then(|| {
-        "interface_id: every relay of the link can have a port with this name; set `relay` to the address \
-         that `leasehold find` shows for the line"
-            .to_owned()
-    })
 }
 
 /// The reason to refuse each host that newly sets `identify_by`, by position.

@@ -29,6 +29,7 @@ mod network;
 mod overrides;
 mod pages;
 pub(crate) mod pools;
+mod port_hosts;
 mod processes;
 mod quarantine;
 mod ranges;

@@ -338,9 +338,7 @@ fn one_duid_and_port_name_behind_two_relays_are_two_subscribers() {
     system.set("port-5", 200, "{}");
 
     // Frontends get events in order, so they have this before the answers below.
-    let add = format!(
-        "hosts add flat-5 --link lan --relay ::1 --interface-id port-5 --prefix {RESERVED}"
-    );
+    let add = format!("hosts add flat-5 --link lan --interface-id port-5 --prefix {RESERVED}");
     admin_json(cluster, &Vec::from_iter(add.split(' ')));
 
     let mut connect = |number, port, relay, peer| {
@@ -353,7 +351,7 @@ fn one_duid_and_port_name_behind_two_relays_are_two_subscribers() {
     assert_eq!(connect(1, "port-1", 2, 0x12), FIRST);
     assert_eq!(connect(1, "port-1", 3, 0x13), SECOND);
 
-    // Both relays send from one address, so the first line to ask gets it.
+    // The reservation names no relay, so the first line to ask gets it.
     assert_eq!(connect(5, "port-5", 2, 0x52), RESERVED);
     let from_pool = connect(5, "port-5", 3, 0x53);
     assert_ne!(from_pool, RESERVED);
