@@ -151,7 +151,7 @@ impl World {
         }
     }
 
-    /// Whether reservations by Interface-Id name a relay. Those that an earlier release has stored do not.
+    /// Whether reservations by Interface-Id name a relay. That needs the current log format.
     pub(super) fn names_relays(&self) -> bool {
         self.plan.access.has_named_relays && self.plan.upgrade_at == 0
     }
