@@ -321,7 +321,8 @@ impl RaftNetworkV2<Types> for Peer {
             .inner
             .peers
             .record_sent(vote.leader_id.term, checkpoint.meta.last_log_id);
-        let outgoing = transfer::send(checkpoint, self.call(), &vote);
+        let peer_format = self.channels.inner.peers.format_of(self.target);
+        let outgoing = transfer::send(checkpoint, self.call(), &vote, peer_format);
 
         let started = Arc::clone(&fetch);
         let fetches = Arc::clone(&self.channels.inner.fetches);

@@ -3,9 +3,12 @@
 //! gRPC flow control and a short queue keep only a few chunks in memory. The receiver refuses a snapshot with a
 //! missing, duplicate or corrupt chunk, or with rows out of order.
 
+use std::io::Read;
 use std::sync::Arc;
 use std::time::Duration;
 
+use flate2::Compression;
+use flate2::bufread::{DeflateDecoder, DeflateEncoder};
 use futures::{Stream, StreamExt};
 use leasehold_proto::v1;
 use leasehold_proto::v1::raft_snapshot_body::Part;
@@ -13,6 +16,7 @@ use prost::Message;
 use tokio::sync::{mpsc, oneshot};
 use tonic::Status;
 
+use super::channels::MAX_MESSAGE_BYTES;
 use crate::codec::{self, CodecError};
 use crate::replica::LoadError;
 use crate::rocks::{DataDir, DiskError, DiskLimits};
@@ -20,7 +24,11 @@ use crate::state::snapshot::{Checkpoint, StagingDb};
 use crate::stop::Stop;
 use crate::types::{SnapshotMeta, Vote};
 
-const CHUNK_FORMAT: u32 = 1;
+/// The formats of a chunk's body.
+const PLAIN: u32 = 1;
+const DEFLATED: u32 = 2;
+/// Nodes that support this payload format also read [`DEFLATED`].
+const DEFLATED_SINCE: u32 = 7;
 /// A chunk is complete when it has this many bytes of rows.
 const CHUNK_BYTES: usize = 256 << 10;
 /// Capacity of the send queue, in chunks.
@@ -33,8 +41,13 @@ pub(crate) struct Outgoing {
     pub(crate) read: oneshot::Receiver<Result<(), DiskError>>,
 }
 
-/// Splits a checkpoint into chunks on a blocking thread.
-pub(crate) fn send(checkpoint: Arc<Checkpoint>, call: v1::RaftCall, vote: &Vote) -> Outgoing {
+/// Splits a checkpoint into chunks on a blocking thread. `peer_format` is the receiver's newest payload format.
+pub(crate) fn send(
+    checkpoint: Arc<Checkpoint>,
+    call: v1::RaftCall,
+    vote: &Vote,
+    peer_format: u32,
+) -> Outgoing {
     let (sender, chunks) = mpsc::channel(CHUNKS_AHEAD);
     let (done, read) = oneshot::channel();
     let meta = &checkpoint.meta;
@@ -46,24 +59,38 @@ pub(crate) fn send(checkpoint: Arc<Checkpoint>, call: v1::RaftCall, vote: &Vote)
     };
 
     tokio::task::spawn_blocking(move || {
+        let mut chunks = ChunkSender {
+            sender,
+            format: if peer_format >= DEFLATED_SINCE {
+                DEFLATED
+            } else {
+                PLAIN
+            },
+            number: 0,
+        };
         // The receiver may have been dropped.
-        drop(done.send(send_chunks(&checkpoint, header, &sender)));
+        drop(done.send(send_chunks(&checkpoint, header, &mut chunks)));
     });
     Outgoing { chunks, read }
 }
 
 /// Numbers the chunks of one snapshot and adds their checksums.
-struct ChunkSender<'a> {
-    sender: &'a mpsc::Sender<v1::RaftSnapshotChunk>,
+struct ChunkSender {
+    sender: mpsc::Sender<v1::RaftSnapshotChunk>,
+    format: u32,
     number: u64,
 }
 
-impl ChunkSender<'_> {
+impl ChunkSender {
     /// Sends a chunk. Returns false if the receiver was dropped.
     fn put(&mut self, part: Part) -> bool {
-        let body = v1::RaftSnapshotBody { part: Some(part) }.encode_to_vec();
+        let mut body = v1::RaftSnapshotBody { part: Some(part) }.encode_to_vec();
+        if self.format == DEFLATED {
+            body = deflate(&body);
+        }
+
         let chunk = v1::RaftSnapshotChunk {
-            format: CHUNK_FORMAT,
+            format: self.format,
             number: self.number,
             checksum: crc32fast::hash(&body),
             body,
@@ -77,13 +104,31 @@ impl ChunkSender<'_> {
     }
 }
 
+/// Uses the fastest level, so that compression does not hold up a fast link.
+fn deflate(plain: &[u8]) -> Vec<u8> {
+    let mut deflated = Vec::new();
+    DeflateEncoder::new(plain, Compression::fast())
+        .read_to_end(&mut deflated)
+        .expect("compressing in memory cannot fail");
+    deflated
+}
+
+fn inflate(deflated: &[u8]) -> Result<Vec<u8>, Status> {
+    let mut plain = Vec::new();
+    // A longer body is cut short, and then fails to decode.
+    DeflateDecoder::new(deflated)
+        .take(MAX_MESSAGE_BYTES as u64)
+        .read_to_end(&mut plain)
+        .map_err(|error| bad(&format!("cannot decompress a chunk: {error}")))?;
+    Ok(plain)
+}
+
 /// Sends a whole checkpoint. It is not an error if the receiver is dropped first.
 fn send_chunks(
     checkpoint: &Checkpoint,
     header: v1::RaftSnapshotHeader,
-    sender: &mpsc::Sender<v1::RaftSnapshotChunk>,
+    chunks: &mut ChunkSender,
 ) -> Result<(), DiskError> {
-    let mut chunks = ChunkSender { sender, number: 0 };
     if !chunks.put(Part::Header(header)) {
         return Ok(());
     }
@@ -189,9 +234,9 @@ async fn next(
         .map_err(|_| Status::deadline_exceeded("no snapshot data received for 30 seconds"))?
         .ok_or_else(|| bad("unexpected end of stream"))??;
 
-    if chunk.format != CHUNK_FORMAT {
+    if !matches!(chunk.format, PLAIN | DEFLATED) {
         return Err(bad(&format!(
-            "unsupported chunk format {}, expected {CHUNK_FORMAT}",
+            "unsupported chunk format {}, expected {PLAIN} or {DEFLATED}",
             chunk.format
         )));
     }
@@ -210,8 +255,12 @@ async fn next(
     }
 
     *number += 1;
-    let body = v1::RaftSnapshotBody::decode(chunk.body.as_slice())
-        .map_err(|error| damaged(error.into()))?;
+    let body = match chunk.format {
+        DEFLATED => inflate(&chunk.body)?,
+        _ => chunk.body,
+    };
+    let body =
+        v1::RaftSnapshotBody::decode(body.as_slice()).map_err(|error| damaged(error.into()))?;
     body.part.ok_or_else(|| bad("empty chunk"))
 }
 
