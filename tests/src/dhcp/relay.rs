@@ -1,12 +1,16 @@
 //! A relay agent's socket, for tests that build their own messages.
 
 use std::net::{Ipv6Addr, SocketAddrV6, UdpSocket};
-use std::time::Duration;
+use std::ops::Range;
+use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
 
 use super::{Level, Message, Parsed, SERVER_PORT, code, kind};
 use crate::netns::{Lab, Node, Side, wait_until};
+
+/// The position in a client's or server's message.
+const TRANSACTION_ID: Range<usize> = 1..4;
 
 /// Sends each message to all of its servers.
 #[derive(Debug)]
@@ -88,9 +92,22 @@ impl Relay {
         Ok(Some(response))
     }
 
-    /// Forwards a message once, and waits a second for a response.
+    /// Forwards a message once, and waits a second for its response.
+    ///
+    /// Like a client, it ignores other transactions. The port may get late responses to its previous user, which can be
+    /// another test.
     pub fn exchange(&self, level: &Level, message: &Message) -> Result<Option<Parsed>> {
         self.forward(level, message)?;
-        self.receive(Duration::from_secs(1))
+
+        let deadline = Instant::now() + Duration::from_secs(1);
+        while let Some(timeout) = deadline.checked_duration_since(Instant::now()) {
+            match self.receive(timeout.max(Duration::from_millis(1)))? {
+                Some(response)
+                    if response.bytes.get(TRANSACTION_ID)
+                        != message.bytes().get(TRANSACTION_ID) => {}
+                response => return Ok(response),
+            }
+        }
+        Ok(None)
     }
 }

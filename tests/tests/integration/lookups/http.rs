@@ -317,12 +317,7 @@ fn a_slowly_refused_router_does_not_get_the_answer_of_its_line() {
 
     // One socket for all transmissions, so that a late response is noticed too.
     let relay = Relay::on_loopback(&servers(cluster)).unwrap();
-    for seconds in 0..6 {
-        assert!(
-            !second.send_through(&relay, SOLICIT),
-            "answered after {seconds} s"
-        );
-    }
+    assert!(!second.send_through(&relay, SOLICIT, 6));
     assert_eq!(system.state().last["duid"], second.duid());
 
     first.repeat(cluster, RENEW, |router| router.prefix() == FIRST);

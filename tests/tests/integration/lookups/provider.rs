@@ -65,12 +65,10 @@ fn exchange(cluster: &LocalCluster, routers: &mut [Router], kinds: &[u8]) {
         for routers in routers.chunks_mut(share) {
             let servers = servers(cluster);
             scope.spawn(move || {
+                let relay = Relay::on_loopback(&servers).unwrap();
                 for router in routers {
                     for kind in kinds {
-                        // A new socket gets no late responses to earlier messages.
-                        let relay = Relay::on_loopback(&servers).unwrap();
-                        let is_answered =
-                            (0..TRANSMISSIONS_MAX).any(|_| router.send_through(&relay, *kind));
+                        let is_answered = router.send_through(&relay, *kind, TRANSMISSIONS_MAX);
                         assert!(is_answered, "{:?} is cut off", router.line);
                     }
                 }

@@ -99,10 +99,16 @@ impl Router {
     /// Sends one message to every frontend. Returns whether it was answered within a second.
     pub(super) fn send(&mut self, cluster: &LocalCluster, kind: u8) -> bool {
         let relay = Relay::on_loopback(&servers(cluster)).expect("a free port");
-        self.send_through(&relay, kind)
+        self.send_through(&relay, kind, 1)
     }
 
-    pub(super) fn send_through(&mut self, relay: &Relay, kind: u8) -> bool {
+    /// Retransmits every second, with the same transaction ID.
+    pub(super) fn send_through(
+        &mut self,
+        relay: &Relay,
+        kind: u8,
+        transmissions_max: usize,
+    ) -> bool {
         let mut message = Message::new(kind, TRANSACTIONS.fetch_add(1, Ordering::Relaxed))
             .option(code::CLIENT_ID, self.duid_bytes())
             .oro(&[17, 23, 24, 41, 59, 65000])
@@ -124,7 +130,9 @@ impl Router {
         if let Some(line) = self.line {
             level = level.option(code::INTERFACE_ID, line);
         }
-        let Some(response) = relay.exchange(&level, &message).unwrap() else {
+        let response =
+            (0..transmissions_max).find_map(|_| relay.exchange(&level, &message).unwrap());
+        let Some(response) = response else {
             return false;
         };
         self.valid_secs = response
