@@ -43,7 +43,7 @@ test: ## unit tests, scenarios, a few seeds, real processes and released data (O
 test-system: $(NODE_MODULES) ## a short run each of real clients, DNS, RADIUS, the browser, fuzzing and an upgrade (root)
 	@scripts/test/run.sh system "$$ONLY"
 
-test-long: ## SUITE=simulation, random, failures, interop, upgrades, timing, load or packages (most need root)
+test-long: $(if $(filter interop,$(SUITE)),$(NODE_MODULES)) ## SUITE=simulation, random, failures, interop, upgrades, timing, load or packages (most need root)
 	@scripts/test/run.sh "$(SUITE)" "$$ONLY"
 
 lint: $(NODE_MODULES) book ## rustfmt, clippy, tests without a suite, licences, the console's linter, links, alert rules

@@ -11,13 +11,16 @@ suites=(quick system "${long_suites[@]}")
 scripts_of() { # suite
     case $1 in
     system)
-        echo 'browser npm --prefix cluster/console/web test'
+        echo 'browser npm --prefix cluster/console/web test -- bootstrap login leases'
         echo 'manual scripts/test/manual.sh "$LEASEHOLD"'
         echo 'fuzz scripts/test/fuzz.sh 20'
         echo 'setup scripts/test/setup.sh'
         ;;
     random) echo 'fuzz scripts/test/fuzz.sh 150' ;;
-    interop) echo 'alerts scripts/alerts/fire.sh "$LEASEHOLD"' ;;
+    interop)
+        echo 'alerts scripts/alerts/fire.sh "$LEASEHOLD"'
+        echo 'browser npm --prefix cluster/console/web test'
+        ;;
     packages) echo 'packages scripts/package/test.sh "$LEASEHOLD"' ;;
     esac
 }
@@ -43,6 +46,7 @@ prepare() { # suite
     interop)
         scripts/build/setup.sh interop
         scripts/build/setup.sh migration
+        scripts/build/setup.sh browser
         scripts/test/s3-server.sh >/dev/null
         ;;
     upgrades) for release in 0.1.0 0.2.0 0.3.0 0.4.0; do scripts/test/released-binary.sh $release; done ;;

@@ -131,7 +131,7 @@ fn kill_leader(cluster: &mut LocalCluster) {
 }
 
 #[test]
-#[ignore = "suite: system"]
+#[ignore = "suite: interop"]
 fn a_thousand_subscribers_outlast_a_database_outage_new_leaders_and_new_routers() {
     let (Site { cluster, .. }, server) = &mut start(1000, 600);
     admin_json(cluster, &["nodes", "lead", "store-1"]);
