@@ -112,6 +112,7 @@ fn main() -> Result<(), Box<dyn Error>> {
             ".leasehold.v1.JoinRequest",
             ".leasehold.v1.Joined",
             ".leasehold.v1.RaftEntry",
+            ".leasehold.v1.RaftDeflatedEntries",
             ".leasehold.v1.RaftSnapshotChunk",
             ".leasehold.v1.RaftSnapshotRow",
         ])

@@ -48,6 +48,12 @@ impl fmt::Debug for v1::RaftEntry {
     }
 }
 
+impl fmt::Debug for v1::RaftDeflatedEntries {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "RaftDeflatedEntries({} octets)", self.body.len())
+    }
+}
+
 impl fmt::Debug for v1::RaftSnapshotChunk {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(

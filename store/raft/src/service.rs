@@ -27,6 +27,7 @@ use tonic::{Request, Response, Status, Streaming};
 use crate::codec::{self, CodecError, StateMark};
 use crate::inner::Inner;
 use crate::membership::{demotion, formation, join, lone_voter, pair};
+use crate::network::compression;
 use crate::network::slots::{Slot, StreamKind};
 use crate::network::transfer;
 use crate::state::snapshot::{Received, SnapshotData};
@@ -384,7 +385,10 @@ impl RaftApi for RaftService {
         let cancel = slot.cancel.clone();
 
         // Hold the slot until the response stream is dropped.
-        let responses = entries(&self.inner, gate, request.into_inner())
+        let messages = request
+            .into_inner()
+            .map(|message| compression::inflate_entries(message?));
+        let responses = entries(&self.inner, gate, messages)
             .take_until(cancel.cancelled_owned())
             .map(move |response| {
                 let _held = &slot;

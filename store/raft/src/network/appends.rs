@@ -14,6 +14,7 @@ use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
 
+use super::compression;
 use super::scaling::TimeoutScaler;
 use crate::codec;
 use crate::types::Types;
@@ -100,6 +101,7 @@ pub(crate) fn messages(
     call: v1::RaftCall,
     scaler: Arc<TimeoutScaler>,
     heartbeat: bool,
+    peer_format: impl Fn() -> u32,
     in_flight: Arc<InFlight>,
 ) -> impl Stream<Item = v1::RaftAppendRequest> {
     let requests = if heartbeat {
@@ -110,7 +112,7 @@ pub(crate) fn messages(
     };
 
     requests.map(move |request| {
-        let message = v1::RaftAppendRequest {
+        let mut message = v1::RaftAppendRequest {
             call: Some(v1::RaftCall {
                 slowest_write_ms: scaler.slowest_ms(),
                 ..call.clone()
@@ -120,7 +122,14 @@ pub(crate) fn messages(
             entries: request.entries.iter().map(codec::entry_to).collect(),
             commit: request.leader_commit.as_ref().map(codec::log_id_to),
             heartbeat,
+            deflated: None,
         };
+
+        // No commit waits for entries that are committed already, and a node that keeps up gets none.
+        let last = request.entries.last().map(|entry| entry.log_id);
+        if last <= request.leader_commit && peer_format() >= compression::SINCE_FORMAT {
+            compression::deflate_entries(&mut message);
+        }
         in_flight.sent(message.encoded_len());
         message
     })
@@ -175,6 +184,7 @@ mod tests {
             call,
             Arc::clone(&scaler),
             false,
+            || 0,
             Arc::clone(&in_flight),
         );
         let latency_ms = |message: Option<v1::RaftAppendRequest>| {
@@ -217,7 +227,14 @@ mod tests {
             request()
         }));
         let scaler = Arc::new(TimeoutScaler::new(Timing::default()));
-        let mut sent = messages(read, v1::RaftCall::default(), scaler, false, Arc::default());
+        let mut sent = messages(
+            read,
+            v1::RaftCall::default(),
+            scaler,
+            false,
+            || 0,
+            Arc::default(),
+        );
 
         // The connection asks for a message once, and then has no room for it.
         assert!(futures::poll!(sent.next()).is_pending());

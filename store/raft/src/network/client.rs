@@ -238,11 +238,14 @@ impl RaftNetworkV2<Types> for Peer {
             shared.peers.record_sent(request.vote.leader_id.term, last);
         });
 
+        let shared = Arc::clone(&self.channels.inner);
+        let target = self.target;
         let requests = appends::messages(
             input,
             self.call(),
             scaler,
             heartbeat,
+            move || shared.peers.format_of(target),
             Arc::clone(&in_flight),
         );
 

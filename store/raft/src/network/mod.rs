@@ -5,6 +5,7 @@ mod appends;
 pub(crate) mod channels;
 mod client;
 mod commits;
+pub(crate) mod compression;
 pub(crate) mod peers;
 pub(crate) mod probe;
 pub(crate) mod roster;

@@ -3,12 +3,9 @@
 //! gRPC flow control and a short queue keep only a few chunks in memory. The receiver refuses a snapshot with a
 //! missing, duplicate or corrupt chunk, or with rows out of order.
 
-use std::io::Read;
 use std::sync::Arc;
 use std::time::Duration;
 
-use flate2::Compression;
-use flate2::bufread::{DeflateDecoder, DeflateEncoder};
 use futures::{Stream, StreamExt};
 use leasehold_proto::v1;
 use leasehold_proto::v1::raft_snapshot_body::Part;
@@ -16,7 +13,7 @@ use prost::Message;
 use tokio::sync::{mpsc, oneshot};
 use tonic::Status;
 
-use super::channels::MAX_MESSAGE_BYTES;
+use super::compression::{self, deflate, inflate};
 use crate::codec::{self, CodecError};
 use crate::replica::LoadError;
 use crate::rocks::{DataDir, DiskError, DiskLimits};
@@ -27,8 +24,6 @@ use crate::types::{SnapshotMeta, Vote};
 /// The formats of a chunk's body.
 const PLAIN: u32 = 1;
 const DEFLATED: u32 = 2;
-/// Nodes that support this payload format also read [`DEFLATED`].
-const DEFLATED_SINCE: u32 = 7;
 /// A chunk is complete when it has this many bytes of rows.
 const CHUNK_BYTES: usize = 256 << 10;
 /// Capacity of the send queue, in chunks.
@@ -61,7 +56,7 @@ pub(crate) fn send(
     tokio::task::spawn_blocking(move || {
         let mut chunks = ChunkSender {
             sender,
-            format: if peer_format >= DEFLATED_SINCE {
+            format: if peer_format >= compression::SINCE_FORMAT {
                 DEFLATED
             } else {
                 PLAIN
@@ -102,25 +97,6 @@ impl ChunkSender {
     fn put_rows(&mut self, rows: Vec<v1::RaftSnapshotRow>) -> bool {
         self.put(Part::Rows(v1::RaftSnapshotRows { rows }))
     }
-}
-
-/// Uses the fastest level, so that compression does not hold up a fast link.
-fn deflate(plain: &[u8]) -> Vec<u8> {
-    let mut deflated = Vec::new();
-    DeflateEncoder::new(plain, Compression::fast())
-        .read_to_end(&mut deflated)
-        .expect("compressing in memory cannot fail");
-    deflated
-}
-
-fn inflate(deflated: &[u8]) -> Result<Vec<u8>, Status> {
-    let mut plain = Vec::new();
-    // A longer body is cut short, and then fails to decode.
-    DeflateDecoder::new(deflated)
-        .take(MAX_MESSAGE_BYTES as u64)
-        .read_to_end(&mut plain)
-        .map_err(|error| bad(&format!("cannot decompress a chunk: {error}")))?;
-    Ok(plain)
 }
 
 /// Sends a whole checkpoint. It is not an error if the receiver is dropped first.

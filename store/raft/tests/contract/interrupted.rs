@@ -158,6 +158,7 @@ async fn kill_leader_during_joint_removal(
         .filter(|member| member.node.name != leader)
     {
         let request = v1::RaftAppendRequest {
+            deflated: None,
             call: Some(call(member.raft_id, leader)),
             ballot: Some(v1::RaftBallot {
                 term: own.term,

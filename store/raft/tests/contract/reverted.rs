@@ -352,6 +352,7 @@ async fn a_leader_reverted_with_its_memory_stops() {
         };
 
         let request = v1::RaftAppendRequest {
+            deflated: None,
             call: Some(call(to.raft_id, &from.node.name)),
             ballot: Some(v1::RaftBallot {
                 term: term + u64::from(is_deposed),
