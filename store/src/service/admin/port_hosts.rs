@@ -40,8 +40,8 @@ pub(super) fn add_relays(machine: &Machine, hosts: &mut [v1::Host]) {
     }
 
     let (positions, ports) = port_hosts(machine, hosts);
-    for (at, subscribers) in subscribers_of(machine, &Vec::from_iter(&ports)) {
-        if let [only] = &subscribers[..]
+    for (at, lines) in lines_of(machine, &Vec::from_iter(&ports)) {
+        if let [only] = &lines.on_port[..]
             && let Some(relay) = relay_of(only)
         {
             hosts[positions[at]].relay = relay.octets().to_vec();
@@ -56,18 +56,23 @@ pub(super) fn ambiguous_in(machine: &Machine, hosts: &[v1::Host]) -> BTreeMap<us
     reasons.map(|(at, why)| (positions[at], why)).collect()
 }
 
-/// The reason to refuse each new host that several active lines would match, by position.
+/// The reason to refuse each new host that could match lines behind several relays, by position.
 pub(super) fn ambiguous(machine: &Machine, hosts: &[&Host]) -> BTreeMap<usize, String> {
     let mut reasons = BTreeMap::new();
-    for (at, subscribers) in subscribers_of(machine, hosts) {
-        if let [one, other] = &subscribers[..] {
-            let reason = format!(
+    for (at, lines) in lines_of(machine, hosts) {
+        let reason = match (&lines.on_port[..], lines.relays) {
+            ([one, other], _) => format!(
                 "interface_id: the subscribers with {} and {} are both on a port with this name; set `relay` or \
                  `remote_id` to what `leasehold find` shows for the right one",
                 one.prefix, other.prefix
-            );
-            reasons.insert(at, reason);
-        }
+            ),
+            (_, Some([one, other])) => format!(
+                "interface_id: each relay of the link, such as {one} and {other}, can have a port with this name; set \
+                 `relay` or `remote_id`"
+            ),
+            _ => continue,
+        };
+        reasons.insert(at, reason);
     }
     reasons
 }
@@ -99,27 +104,41 @@ fn port_hosts(machine: &Machine, hosts: &[v1::Host]) -> (Vec<usize>, Vec<Host>) 
         .unzip()
 }
 
-/// For each new host that could match a line behind every relay, a lease of each of up to two such lines.
-fn subscribers_of(machine: &Machine, hosts: &[&Host]) -> BTreeMap<usize, Vec<Arc<Lease>>> {
-    let mut found = BTreeMap::<usize, Vec<Arc<Lease>>>::new();
+/// What the active leases show about the lines that a host could match.
+#[derive(Default)]
+struct Lines {
+    /// A lease of each of up to two lines with the host's Interface-Id.
+    on_port: Vec<Arc<Lease>>,
+    /// Two of the link's relays, if it has several.
+    relays: Option<[Ipv6Addr; 2]>,
+}
+
+/// The lines of each new host that could match one behind every relay, by position.
+fn lines_of(machine: &Machine, hosts: &[&Host]) -> BTreeMap<usize, Lines> {
+    let mut found = BTreeMap::<usize, Lines>::new();
     let Some(network) = machine.network() else {
         return found;
     };
 
     let mut by_port = BTreeMap::<(LinkId, Vec<u8>), usize>::new();
     for (at, host) in hosts.iter().enumerate() {
-        if machine.host_with(&host.key).is_none()
-            && let Some((link, port)) = port_of(network, host)
-        {
-            by_port.insert((link.id, port.to_vec()), at);
+        if machine.host_with(&host.key).is_none() {
+            by_port
+                .extend(ports_of(network, host).map(|(link, port)| ((link.id, port.to_vec()), at)));
         }
     }
     if by_port.is_empty() {
         return found;
     }
 
+    let mut relays = BTreeMap::<LinkId, Vec<Ipv6Addr>>::new();
     for lease in active_leases(machine) {
         let link = lease.binding.link;
+        let known = relays.entry(link).or_default();
+        if known.len() < 2 {
+            known.extend(relay_of(&lease).filter(|relay| known.first() != Some(relay)));
+        }
+
         let client = identity_of(&lease);
         let setting = network.link(link).and_then(|it| it.identify_by.as_deref());
         let line = setting.and_then(|setting| setting.line_of_lease(client.relay, client.duid));
@@ -127,7 +146,7 @@ fn subscribers_of(machine: &Machine, hosts: &[&Host]) -> BTreeMap<usize, Vec<Arc
             continue;
         };
 
-        let subscribers = found.entry(at).or_default();
+        let subscribers = &mut found.entry(at).or_default().on_port;
         let is_new = match &subscribers[..] {
             [] => true,
             [first] => !client.is_same_subscriber(identity_of(first), setting),
@@ -137,15 +156,36 @@ fn subscribers_of(machine: &Machine, hosts: &[&Host]) -> BTreeMap<usize, Vec<Arc
             subscribers.push(lease);
         }
     }
+
+    for ((link, _), at) in by_port {
+        if let Some(&[one, other]) = relays.get(&link).map(Vec::as_slice) {
+            found.entry(at).or_default().relays = Some([one, other]);
+        }
+    }
     found
 }
 
-/// The link and Interface-Id of a host that names nothing else, if that link has a line of that name behind each relay.
-fn port_of<'a>(network: &'a Network, host: &'a Host) -> Option<(&'a Link, &'a [u8])> {
-    let link = network.link_named(host.key.link())?;
+/// For a host that names only an Interface-Id, each of its links that has a line of that name behind each relay.
+fn ports_of<'a>(
+    network: &'a Network,
+    host: &'a Host,
+) -> impl Iterator<Item = (&'a Link, &'a [u8])> {
     let [_, interface_id, others @ ..] = host.key.fields();
-    let is_per_relay = link.identify_by.as_ref()?.is_per_relay();
-    (is_per_relay && others.iter().all(|field| field.is_empty())).then_some((link, interface_id))
+    let links = match network.link_named(host.key.link()) {
+        _ if others.iter().any(|field| !field.is_empty()) => &[],
+        Some(link) => std::slice::from_ref(link),
+        None => &network.links[..],
+    };
+
+    let is_per_relay = |link: &&Link| {
+        link.identify_by
+            .as_ref()
+            .is_some_and(|setting| setting.is_per_relay())
+    };
+    links
+        .iter()
+        .filter(is_per_relay)
+        .map(move |link| (link, interface_id))
 }
 
 fn identity_of(lease: &Lease) -> Identity<'_> {
