@@ -141,6 +141,7 @@ impl World {
             let mut duid = vec![0, 3, 0, 1];
             duid.extend(n.to_be_bytes());
             LeaseUpdate {
+                unix_secs: 0,
                 requested: false,
                 kind: UpdateKind::Promise,
                 prefix: pool.geometry.prefix_at(slot),

@@ -177,6 +177,7 @@ fn engine_with(classes: Vec<v1::Class>) -> Engine {
     for message in sent {
         if let ToStore::Batch(batch) = message {
             events.push(StoreEvent::Batch(BatchOutcome {
+                unix_ms: 0,
                 sequence: batch.sequence,
                 unseen: Default::default(),
                 stamp: ClusterTime::from_millis(100_000),

@@ -161,6 +161,9 @@ fn explanation(client: &v1::UnservedClient, view: &ClientView, lacks: &str) -> S
         Reason::LeaseNotRenewed => {
             "the client asked to keep a lease that is unknown or no longer its own".to_owned()
         }
+        Reason::OfferNotTaken => {
+            format!("{frontend} offers a lease, but the client keeps soliciting")
+        }
         Reason::StoreUnreachable => format!("{frontend} needed the store, and could not reach it"),
         Reason::NotReady => format!("{frontend} was starting, or had no network configuration"),
         Reason::InvalidMessage => format!("the message is invalid: {detail}"),
@@ -184,7 +187,7 @@ const fn advice(reason: Reason) -> &'static str {
         Reason::LookupPending => "make the client retry; if this lasts, see `leasehold lookups`",
         Reason::PoolFull => "see `leasehold pools`, and add a pool to the link",
         Reason::NoPool => {
-            "add such a pool, or check whether the pools are `renew_only`, or require a class or Prefix Exclude"
+            "add such a pool, or check whether the pools have `renew_only` or `empty_by`, or require a class or Prefix Exclude"
         }
         Reason::NoFreeRange => {
             "make the client retry, unless `leasehold pools` shows that space is withheld, or on hold after a restore"
@@ -225,6 +228,9 @@ const fn advice(reason: Reason) -> &'static str {
         }
         Reason::StoreUnreachable | Reason::NotReady => {
             "see `leasehold status`, then make the client retry"
+        }
+        Reason::OfferNotTaken => {
+            "check the path from the frontend back to the relay and the client; if offers arrive, see why the client rejects them"
         }
         Reason::InvalidMessage => "check the firmware and settings of the client and its relay",
         Reason::Discarded | Reason::Unspecified => {

@@ -488,6 +488,7 @@ mod tests {
     fn outcome(sequence: u64) -> FromStore {
         let stamp = ClusterTime::ZERO;
         let outcome = BatchOutcome {
+            unix_ms: 0,
             sequence: UpdateSeq(sequence),
             unseen: Default::default(),
             stamp,

@@ -5,8 +5,9 @@
 
 use crate::options::Options;
 use leasehold_proto::lifetimes::{LifetimeHint, Timers, t1_t2};
-use leasehold_proto::time::Lifetime;
+use leasehold_proto::time::{ClusterTime, Lifetime};
 use leasehold_proto::types::{IaKind, LinkId, PoolId, Prefix, RangeId, RelationshipId};
+use siphasher::sip::SipHasher13;
 use std::time::Duration;
 
 /// A pool's bounds and its division into slots and ranges.
@@ -237,6 +238,8 @@ pub struct Pool {
     pub reserve_permille: u16,
     /// Renew existing leases, but assign no new ones.
     pub renew_only: bool,
+    /// When all leases are to have ended. See [`Pool::is_due_to_move`].
+    pub empty_by_unix_ms: Option<u64>,
     /// Assign the first free slot, instead of starting the search at a keyed hash of the client (SV-214).
     pub in_order: bool,
     /// How long a freed lease is kept for its previous client, provided that other slots are free.
@@ -280,6 +283,33 @@ impl Pool {
         [t1, self.valid_bounds.1.as_duration(), mclt]
             .into_iter()
             .fold(autonomy, Duration::saturating_add)
+    }
+
+    /// Whether a lease must be replaced now, so that the pool is empty by its date. `idle` is the time since the lease
+    /// was extended at `last_contact`.
+    ///
+    /// Each extension draws a time between then and the last moment at which a lease still ends by the date. A uniform
+    /// draw that is repeated for the remaining time stays uniform. So clients move at an even rate, however often they
+    /// renew and whenever the date was set, and nothing needs to be stored.
+    #[must_use]
+    pub fn is_due_to_move(
+        &self,
+        prefix: Prefix,
+        last_contact: ClusterTime,
+        idle: Duration,
+        now_unix_ms: u64,
+    ) -> bool {
+        let Some(empty_by_unix_ms) = self.empty_by_unix_ms else {
+            return false;
+        };
+        let until_empty = Duration::from_millis(empty_by_unix_ms.saturating_sub(now_unix_ms));
+        let left = until_empty.saturating_sub(self.valid_bounds.1.as_duration());
+
+        // Both partners must draw the same, so the hash has no secret key.
+        let draw = SipHasher13::new_with_keys(last_contact.as_millis(), 0)
+            .hash(&prefix.bits().to_be_bytes());
+        let due_after_ms = (u128::from(draw >> 32) * (idle + left).as_millis()) >> 32;
+        due_after_ms <= idle.as_millis()
     }
 
     /// Whether it is a pool of at least [`LARGE_SLOTS`] addresses.

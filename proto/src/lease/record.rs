@@ -211,5 +211,7 @@ pub struct LeaseUpdate {
     pub base_version: LogIndex,
     /// The promise answers a Request, or a Solicit with Rapid Commit. Only hooks use this.
     pub requested: bool,
+    /// When the frontend made the change, by the leader's wall clock. 0 if unknown. Only the lease history uses this.
+    pub unix_secs: u32,
     pub extra: Option<LeaseExtra>,
 }

@@ -166,6 +166,7 @@ impl From<&LeaseUpdate> for v1::LeaseUpdate {
             client_last_contact_ms: update.client_last_contact.as_millis(),
             base_version: update.base_version.0,
             requested: update.requested,
+            unix_secs: update.unix_secs,
             relay: relay_to_wire(extra),
             reconfigure: extra.is_some_and(LeaseExtra::reconfigure),
             name: extra.and_then(LeaseExtra::name),
@@ -189,6 +190,7 @@ impl TryFrom<&v1::LeaseUpdate> for LeaseUpdate {
             client_last_contact: ClusterTime::from_millis(raw.client_last_contact_ms),
             base_version: LogIndex(raw.base_version),
             requested: raw.requested,
+            unix_secs: raw.unix_secs,
             extra: with_later_fields(
                 extra_from_wire(raw.relay.as_ref(), raw.reconfigure, raw.name.as_ref())?,
                 raw.client_interface,

@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use leasehold_proto::types::Duid;
+use leasehold_proto::types::{Duid, Prefix};
 use leasehold_proto::v1::{Change, ChangeKind, Holder, Holding, TimeSpan};
 use leasehold_store_core::machine::RENEWAL_STEP_MS;
 
@@ -19,6 +19,8 @@ const OPEN_SCAN_MAX: usize = 16;
 pub enum HistoryQuery {
     /// Assignments of an address, or of prefixes that contain it.
     Address(u128),
+    /// Assignments inside a prefix, or of prefixes that contain it. This reads the whole history.
+    Overlapping(Prefix),
     /// Assignments to a client.
     Client(Duid),
 }
@@ -55,11 +57,17 @@ fn first_key(key: &Key) -> Key {
     }
 }
 
-/// The identifiers of a client's access line. Excludes the relay, because alternating between a link's relays is not
-/// a move.
-fn line_ids(holder: &Holder) -> Option<[&[u8]; 3]> {
+/// The identifiers of a client's access line, and the /64 of its link-address. Excludes the relay, because alternating
+/// between the relays of one segment is not a move.
+fn line_ids(holder: &Holder) -> Option<[&[u8]; 4]> {
     let path = holder.path.as_ref()?;
-    Some([&path.interface_id, &path.remote_id, &path.subscriber_id])
+    let segment = path.link_address.get(..8).unwrap_or_default();
+    Some([
+        segment,
+        &path.interface_id,
+        &path.remote_id,
+        &path.subscriber_id,
+    ])
 }
 
 /// Whether both are on the same access line. Port names repeat across relays, so the relay must match too.
@@ -69,7 +77,7 @@ fn is_on_line_of(holding: &Holding, other: &Holder) -> bool {
     };
 
     let paths = own.path.as_ref().zip(other.path.as_ref());
-    let has_line = line_ids(own).is_some_and(|ids| ids.iter().any(|id| !id.is_empty()));
+    let has_line = line_ids(own).is_some_and(|[_, ids @ ..]| ids.iter().any(|id| !id.is_empty()));
     has_line
         && line_ids(own) == line_ids(other)
         && paths.is_some_and(|(own, other)| own.relay == other.relay)

@@ -146,7 +146,8 @@ fn address(bytes: &[u8]) -> Option<String> {
         .map(|bytes| Ipv6Addr::from(bytes).to_string())
 }
 
-pub(crate) fn hex(bytes: &[u8]) -> String {
+#[must_use]
+pub fn hex(bytes: &[u8]) -> String {
     let digits = bytes.iter().flat_map(|byte| [byte >> 4, byte & 15]);
     digits
         .filter_map(|digit| char::from_digit(digit.into(), 16))

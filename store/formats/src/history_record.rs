@@ -13,6 +13,9 @@ use leasehold_store_core::machine::{Change, ChangedRecord};
 /// log format 4 then stays the same, unless there was a real outage.
 const CORRECTION_MIN_MS: u64 = 1000;
 
+/// A frontend's own time, which is in whole seconds, dates a change that was reported at least this much later.
+const LATE_REPORT_MS: u64 = 2000;
+
 /// One instant in both cluster time and wall-clock time.
 #[derive(Debug, Clone, Copy)]
 pub struct Clocks {
@@ -143,6 +146,17 @@ pub fn fill(
         until.min(now.time)
     };
     record.until_unix_ms = now.unix_ms_at(end);
+
+    let made_unix_ms = u64::from(change.unix_secs) * 1000;
+    if made_unix_ms != 0 && made_unix_ms + LATE_REPORT_MS <= now.unix_ms {
+        // After an outage of the store, cluster time dates both ends too late.
+        if change.kind != ChangeKind::Renewed {
+            record.since_unix_ms = record.since_unix_ms.min(made_unix_ms);
+        }
+        if !is_ongoing {
+            record.until_unix_ms = made_unix_ms;
+        }
+    }
 
     change
         .frontend

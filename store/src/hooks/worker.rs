@@ -80,6 +80,7 @@ fn payload(replica: &Replica, HookEvent { lease, row, .. }: HookEvent) -> Option
     let record = ChangedRecord::Lease(Arc::clone(&lease), None);
     let change = history::change(
         &Change {
+            unix_secs: 0,
             kind,
             record,
             frontend: None,

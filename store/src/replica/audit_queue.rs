@@ -11,6 +11,9 @@ const PENDING_MAX: usize = 10_000;
 /// At most one denied call per caller is recorded in this interval, so that a viewer cannot flood the audit log.
 const DENIED_INTERVAL_MS: u64 = 60_000;
 
+/// For this long, repetitions of a caller's last query are not recorded. The console repeats its queries.
+const REPEATED_QUERY_MS: u64 = 60_000;
+
 /// A call that has not finished.
 pub(crate) struct UnfinishedCall {
     pub(crate) record: AuditRecord,
@@ -28,6 +31,8 @@ pub(crate) struct AuditQueue {
     pub(crate) repeated: Option<(AuditRecord, u64)>,
     /// When a denied call was last recorded, by the caller's role and name.
     denied: BTreeMap<(String, String), u64>,
+    /// The subject and time of the last recorded query, by the caller's name and the call.
+    queries: BTreeMap<(String, String), (String, u64)>,
 }
 
 impl AuditQueue {
@@ -64,6 +69,24 @@ impl AuditQueue {
         for call in self.in_flight.values_mut() {
             call.is_proposed = false;
         }
+    }
+
+    /// Whether a query should be recorded.
+    pub(crate) fn admit_query(&mut self, record: &AuditRecord) -> bool {
+        self.queries
+            .retain(|_, (_, at)| record.unix_ms.abs_diff(*at) < REPEATED_QUERY_MS);
+
+        let caller = (record.name.clone(), record.call.clone());
+        if self
+            .queries
+            .get(&caller)
+            .is_some_and(|(subject, _)| *subject == record.subject)
+        {
+            return false;
+        }
+        self.queries
+            .insert(caller, (record.subject.clone(), record.unix_ms));
+        true
     }
 
     /// Whether a denied call should be recorded. If so, the caller's next ones are not, for a while.

@@ -12,6 +12,7 @@ use leasehold_proto::v1::{self, AuditRecord, ChangeHostsAnswer};
 use leasehold_proto_grpc::forward::Principal;
 use leasehold_proto_grpc::identity::{Caller, Identity, PeerInfo, Role, require_role};
 use leasehold_proto_grpc::unavailable::LEADER_METADATA;
+use leasehold_store_core::machine::FORMAT_VERSION;
 use prost::Message;
 use tonic::codegen::http;
 use tonic::{Code, Request, Response, Status};
@@ -164,6 +165,23 @@ pub(crate) fn authorize<T>(
             replica.record_call(&record);
         }
     })
+}
+
+/// Records a query of the lease history that has been authorised.
+pub(crate) fn record_query<T>(replica: &SharedReplica, request: &Request<T>, subject: &str) {
+    let mut record = AuditRecord {
+        result: "done".into(),
+        ..record_of(request, subject)
+    };
+
+    let mut replica = replica.lock();
+    if replica.audit_queue.admit_query(&record) {
+        // Nodes of the previous release would drop the field, and then trim their logs differently.
+        record.is_query = replica.machine.format() == FORMAT_VERSION;
+        replica.record_call(&record);
+        drop(replica);
+        log(&record);
+    }
 }
 
 /// An audited call in progress. If it is dropped, its result is left unknown.

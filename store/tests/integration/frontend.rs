@@ -382,6 +382,7 @@ impl Frontend {
         let now = self.outcomes.last().map_or(ClusterTime::ZERO, |o| o.stamp);
         let client = prefix.bits().to_be_bytes();
         LeaseUpdate {
+            unix_secs: 0,
             requested: false,
             kind: UpdateKind::Promise,
             prefix,

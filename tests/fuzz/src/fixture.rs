@@ -371,6 +371,7 @@ impl Fixture {
 
             let stamp = self.cluster_now();
             self.event(StoreEvent::Batch(BatchOutcome {
+                unix_ms: 0,
                 sequence,
                 unseen: Default::default(),
                 stamp,

@@ -20,5 +20,18 @@ poll 'leasehold find' ended
 
 run 'hosts add flat-7'
 run 'hosts add erin'
+
+page docs/guides/bngs.md provider
+file=$WORK/provider/etc/leasehold/network.toml
+block toml 1 >"$file"
+run 'network apply' 'prefix per relay'
+wait_until prints 2001:db8:2:: on provider leasehold links
+machine=access poll 'for bng in'
+wait_until prints '2001:db8:2:.*ACTIVE' on provider leasehold leases
+has_delegated 6 || fail "$current_page: the routers got other prefixes behind the second BNG"
+
+{ block toml 1 | head -n -2 && block toml 2 && echo ']'; } >"$file"
+run 'network apply' 'empty by'
+poll 'leasehold pools' 'to be empty by 2030-0.*6 active'
 crash frontend provider
 crash store provider

@@ -83,6 +83,8 @@ poll 'history 2001:db8:1::7' held
 run '--at'
 poll '--duid' 2001:db8:1::7
 poll '--mac' 2001:db8:1::7
+run '--line'
+run '--csv' '^from,until,end,'
 run '--until'
 run 'openssl rand'
 run 'openssl dgst' '[0-9a-f]{64}'

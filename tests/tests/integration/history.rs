@@ -6,9 +6,12 @@ use std::time::Duration;
 
 use leasehold_load::local::LocalCluster;
 use leasehold_tests::cluster::{NETWORK, binary, configure, lay_out};
+use leasehold_tests::dhcp::kind::RELEASE;
 use leasehold_tests::disasters::{Disaster, Stores};
 use serde_json::Value;
 
+use crate::http::site::Site;
+use crate::lookups::router::Router;
 use crate::site::{
     STORES, admin, admin_json, append_config, check_contains, obtain_leases, start_restoring, until,
 };
@@ -344,4 +347,52 @@ fn a_leader_without_a_history_answers_from_another_node() {
         .leasehold(&["backup", "--merge-history", "daily"])
         .unwrap();
     assert!(merged["changes"].as_u64() >= Some(2), "{merged}");
+}
+
+#[test]
+fn a_provider_queries_by_line_and_prefix_and_each_query_is_audited() {
+    let mut site = Site::start_with(1, |cluster| {
+        append_config(cluster, "store-1", "[history]\nkeep = '1d'")
+    });
+    let cluster = &mut site.cluster;
+    let mut first = Router::new(1).on_line("=port;1").bound(cluster);
+    let second = Router::new(2).on_line("port-2").bound(cluster);
+    let prefixes = [first.prefix(), second.prefix()];
+    first.repeat(cluster, RELEASE, |_| true);
+
+    let csv = |cluster: &LocalCluster, args: &[&str]| {
+        let output = admin(cluster, &[&["history", "--csv"], args].concat());
+        assert!(output.status.success(), "{output:?}");
+        String::from_utf8(output.stdout).unwrap()
+    };
+    until(cluster, "the release", |cluster| {
+        check_contains(
+            csv(cluster, &["--line", "=port;1"]),
+            &format!(",released,{},pd,", prefixes[0]),
+        )
+    });
+
+    let of_line = csv(cluster, &["--line", "=port;1"]);
+    assert!(of_line.starts_with("from,until,end,lease,"), "{of_line}");
+    assert!(
+        of_line.contains(r",'=port\x3b1,") && !of_line.contains("port-2"),
+        "{of_line}"
+    );
+
+    // An address and a prefix for each router.
+    let inside = csv(cluster, &["2001:db8::/32"]);
+    assert_eq!(inside.lines().count(), 5, "{inside}");
+    assert_eq!(csv(cluster, &[&prefixes[1]]).lines().count(), 2);
+    assert_eq!(csv(cluster, &["--from", "1h"]).lines().count(), 7);
+    admin_json(cluster, &["find", "port-2"]);
+
+    let audit = admin_json(cluster, &["audit"]).to_string();
+    for subject in [
+        "line =port;1",
+        "2001:db8::/32",
+        "all changes from 2",
+        "\"port-2",
+    ] {
+        assert_eq!(audit.matches(subject).count(), 1, "{subject} in {audit}");
+    }
 }

@@ -370,3 +370,17 @@ fn a_reservation_by_interface_id_names_the_relay_of_its_only_line() {
     check_contains(hosts.to_string(), r#""relay":"::1""#).unwrap();
     assert_eq!(admin_json(&cluster, &add("port-1"))["unchanged"], 1);
 }
+
+#[test]
+fn a_date_in_the_past_empties_no_pool() {
+    let (cluster, dir) = start();
+    let file = dir.path().join("dated.toml");
+    let dated = NETWORK.replace(
+        "delegated_length",
+        "empty_by = '2020-06-01'\ndelegated_length",
+    );
+    std::fs::write(&file, dated).unwrap();
+
+    let refused = admin(&cluster, &["network", "apply", file.to_str().unwrap()]);
+    check_contains(String::from_utf8(refused.stderr).unwrap(), "in the past").unwrap();
+}

@@ -1,7 +1,6 @@
-//! `leasehold history`: queries the lease history by address, client or period.
+//! `leasehold history`: queries the lease history by address, client, line or period.
 
-use std::net::Ipv6Addr;
-
+use clap::builder::NonEmptyStringValueParser;
 use clap::{ArgGroup, Args};
 use leasehold_client::StoreAccess;
 use leasehold_client::json::Wire;
@@ -10,11 +9,12 @@ use leasehold_common::exit::Failure;
 use leasehold_common::format::Output;
 use leasehold_common::output;
 use leasehold_common::table::{dash_if_empty, table, text};
-use leasehold_proto::types::Duid;
+use leasehold_proto::types::{Duid, Prefix};
 use leasehold_proto::v1::find_holdings_request::Of;
 use leasehold_proto::v1::{self, TimeSpan};
 use leasehold_store_formats::history::{ChangeView, ClientView};
 
+use super::history_csv;
 use crate::datetime;
 use crate::hints::duid_hint;
 use crate::options::GlobalOptions;
@@ -27,21 +27,26 @@ const LIMITED_MAX: usize = 3;
 /// Arguments of `leasehold history`.
 #[derive(Args, Debug)]
 #[command(
-    group(ArgGroup::new("something").args(["address", "duid", "mac", "at", "from", "until"]).required(true).multiple(true)),
+    group(ArgGroup::new("something").args(["address", "duid", "mac", "line", "at", "from", "until"]).required(true).multiple(true)),
     after_help = "TIME is a local time (\"2026-03-01 14:30\"), a timestamp (2026-03-01T13:30:00Z), a date, or \
         a duration before now (2h, 3d). A date covers the whole day, and a time without seconds \
         covers the whole minute."
 )]
 pub(crate) struct HistoryArguments {
-    /// Show the clients that had this address, or a delegated prefix containing it.
+    /// Show the clients that had this address or prefix, a part of it, or a delegated prefix containing it.
     #[arg(value_parser = parse_query_address, conflicts_with = "duid")]
-    address: Option<QueryAddress>,
+    address: Option<Prefix>,
     /// Show this client's leases (DUID in hex; colons or dashes are optional).
     #[arg(long, value_parser = parse_duid)]
     duid: Option<Duid>,
     /// Show the leases of clients with this MAC address, in any common notation.
     #[arg(long, conflicts_with_all = ["address", "duid"], value_parser = parse_mac)]
     mac: Option<LinkLayer>,
+    /// Show the leases on the lines with this Interface-Id, Remote-Id or Subscriber-Id.
+    ///
+    /// Write it as for `leasehold find`.
+    #[arg(long, value_name = "ID", conflicts_with_all = ["address", "duid", "mac"], value_parser = NonEmptyStringValueParser::new())]
+    line: Option<String>,
     /// Time to look up.
     #[arg(long, value_name = "TIME", value_parser = datetime::parse, conflicts_with_all = ["from", "until"])]
     at: Option<TimeSpan>,
@@ -51,35 +56,34 @@ pub(crate) struct HistoryArguments {
     /// End of the period to search.
     #[arg(long, value_name = "TIME", value_parser = datetime::parse)]
     until: Option<TimeSpan>,
+    /// Print CSV, with times in UTC.
+    #[arg(long)]
+    csv: bool,
 }
 
-/// An address, or the first one of a prefix.
-#[derive(Clone, Copy, Debug)]
-struct QueryAddress {
-    first: Ipv6Addr,
-    length_bits: u32,
-}
-
-fn parse_query_address(text: &str) -> Result<QueryAddress, String> {
+fn parse_query_address(text: &str) -> Result<Prefix, String> {
+    let first = parse_lease(text)?;
     let length_bits = match text.split_once('/') {
-        Some((_, length)) => length.trim().parse().unwrap_or(0),
+        Some((_, length)) => length.trim().parse().unwrap_or(u32::MAX),
         None => 128,
     };
-    Ok(QueryAddress {
-        first: parse_lease(text)?,
-        length_bits,
-    })
-}
-
-/// Whether there are assignments, and each covers the whole of the prefix that was asked for.
-fn are_whole_prefix(holdings: &[v1::Holding], length_bits: u32) -> bool {
-    let mut prefixes = holdings
-        .iter()
-        .filter_map(|holding| holding.holder.as_ref()?.prefix.as_ref());
-    !holdings.is_empty() && prefixes.all(|prefix| prefix.length_bits <= length_bits)
+    Prefix::containing(first.to_bits(), length_bits).map_err(|error| error.to_string())
 }
 
 impl HistoryArguments {
+    /// `None` asks for all changes.
+    fn subject(&self) -> Option<Of> {
+        Some(match (self.address, &self.duid, &self.mac, &self.line) {
+            (Some(address), ..) if address.is_address() => {
+                Of::Address(address.ip().octets().to_vec())
+            }
+            (Some(prefix), ..) => Of::Prefix(prefix.into()),
+            (_, Some(duid), ..) => Of::Duid(duid.as_bytes().to_vec()),
+            (_, _, Some(mac), _) => Of::Mac(mac.0.clone()),
+            (.., line) => Of::Line(line.clone()?),
+        })
+    }
+
     fn during(&self) -> Result<Option<TimeSpan>, Failure> {
         let during = TimeSpan {
             from_unix_ms: self.from.map_or(0, |from| from.from_unix_ms),
@@ -118,14 +122,9 @@ pub(super) async fn run(
     args: &HistoryArguments,
 ) -> Result<String, Failure> {
     let during = args.during()?;
-    let of = match (args.address, &args.duid, &args.mac) {
-        (Some(address), ..) => Of::Address(address.first.octets().to_vec()),
-        (_, Some(duid), _) => Of::Duid(duid.as_bytes().to_vec()),
-        (.., Some(mac)) => Of::Mac(mac.0.clone()),
-        (None, None, None) => {
-            changes(global, &access.sticky(), during).await?;
-            return Ok(String::new());
-        }
+    let Some(of) = args.subject() else {
+        changes(global, &access.sticky(), during, args.csv).await?;
+        return Ok(String::new());
     };
 
     let request = v1::FindHoldingsRequest {
@@ -146,15 +145,6 @@ pub(super) async fn run(
             "warning: too many results, so later assignments are omitted; search a shorter period",
         );
     }
-    if let Some(QueryAddress { first, length_bits }) = args.address
-        && length_bits < 128
-        && !are_whole_prefix(&response.holdings, length_bits)
-    {
-        output::eprint(format_args!(
-            "note: the results cover only {first}, the first address of the prefix. To find other leases \
-             in the prefix, query each address, or list all changes by passing only --from and --until"
-        ));
-    }
     if response.holdings.is_empty() {
         let period = during
             .map(|span| format!(" {}", span_text(span)))
@@ -168,6 +158,9 @@ pub(super) async fn run(
         .filter
         .apply(response.holdings.into_iter().map(Wire))?;
     response.holdings = kept.into_iter().map(|Wire(holding)| holding).collect();
+    if args.csv {
+        return history_csv::assignments(&response.holdings);
+    }
     global.render(&Wire(response), |Wire(found)| format_table(&found.holdings))
 }
 
@@ -176,6 +169,7 @@ async fn changes(
     global: &GlobalOptions,
     access: &StoreAccess,
     during: Option<TimeSpan>,
+    is_csv: bool,
 ) -> Result<(), Failure> {
     let mut request = v1::ListChangesRequest {
         stale: global.stale,
@@ -196,33 +190,23 @@ async fn changes(
             warn_limited(&chunk.limited);
         }
 
-        let mut rows = table([
-            "time", "change", "lease", "ia", "duid", "link", "relay", "port",
-        ]);
-        let mut lines = Vec::new();
+        let mut kept = Vec::new();
         for change in &chunk.changes {
             let shown = ChangeView::from(change);
-            if !global.filter.matches(&shown)? {
-                continue;
-            }
-            if global.output != Output::Table {
-                lines.push(global.output.render_item(&shown, |_| String::new())?);
-            } else {
-                rows.add_row(
-                    [datetime::text(change.at_unix_ms), shown.change.to_owned()]
-                        .into_iter()
-                        .chain(cells(&shown.holder)),
-                );
+            if global.filter.matches(&shown)? {
+                kept.push((change.at_unix_ms, shown));
             }
         }
 
-        if global.output == Output::Table {
-            // Only the first chunk has the header.
-            let skipped = usize::from(!request.after.is_empty());
-            lines.extend(text(&rows).lines().skip(skipped).map(str::to_owned));
-        }
-        if !lines.is_empty() {
-            output::print(lines.join("\n"))?;
+        // Only the first chunk has the header.
+        let has_header = request.after.is_empty();
+        let text = if is_csv {
+            history_csv::changes(kept.iter().map(|(_, shown)| shown), has_header)?
+        } else {
+            format_changes(global.output, &kept, has_header)?
+        };
+        if !text.is_empty() {
+            output::print(text)?;
         }
 
         if chunk.next.is_empty() {
@@ -230,6 +214,31 @@ async fn changes(
         }
         request.after = chunk.next;
     }
+}
+
+/// Each change comes with its Unix time in milliseconds.
+fn format_changes(
+    output: Output,
+    changes: &[(u64, ChangeView)],
+    has_header: bool,
+) -> Result<String, Failure> {
+    if output != Output::Table {
+        let lines = changes
+            .iter()
+            .map(|(_, shown)| output.render_item(shown, |_| String::new()));
+        return Ok(lines.collect::<Result<Vec<_>, _>>()?.join("\n"));
+    }
+
+    let mut rows = table([
+        "time", "change", "lease", "ia", "duid", "link", "relay", "port",
+    ]);
+    for (unix_ms, shown) in changes {
+        let change = [datetime::text(*unix_ms), shown.change.to_owned()];
+        rows.add_row(change.into_iter().chain(cells(&shown.holder)));
+    }
+
+    let text = text(&rows);
+    Ok(Vec::from_iter(text.lines().skip(usize::from(!has_header))).join("\n"))
 }
 
 fn cells(holder: &ClientView) -> [String; 6] {
@@ -326,8 +335,8 @@ fn warn_history_start(response: &v1::FindHoldingsAnswer, during: Option<TimeSpan
 pub(super) fn warn_outages(outages: &[TimeSpan]) {
     for outage in outages {
         output::eprint(format_args!(
-            "warning: the store was unavailable {}. Changes in that period were recorded late or not at \
-             all, so leases may appear to end later than they did",
+            "warning: the store was unavailable {}. Leases that expired or moved then or soon after may \
+             appear to have done so later than they did",
             span_text(*outage)
         ));
     }

@@ -14,6 +14,7 @@ pub mod follow;
 pub mod frontend;
 pub mod frontends;
 pub mod history;
+mod history_csv;
 pub mod hooks;
 pub mod hosts;
 pub mod lease;

@@ -11,6 +11,7 @@ use leasehold_proto::time::format_millis;
 use leasehold_proto::v1;
 use leasehold_store_formats::wall_clock::WallClock;
 
+use crate::datetime;
 use crate::options::GlobalOptions;
 use crate::view::{lease_counts, time_until};
 
@@ -146,7 +147,17 @@ fn notes(pool: &v1::PoolInfo, now_ms: u64, format_count: fn(u128) -> String) -> 
     if pool.shrinking {
         notes.push("shrinking".to_owned());
     }
-    if pool.renew_only {
+    if pool.empty_by_unix_ms != 0 {
+        let active = pool
+            .leases
+            .iter()
+            .find(|count| count.state() == v1::LeaseState::Active);
+        notes.push(format!(
+            "to be empty by {} ({} active)",
+            datetime::text(pool.empty_by_unix_ms),
+            format_count(active.map_or(0, |active| active.count.into())),
+        ));
+    } else if pool.renew_only {
         notes.push("no new clients (renew_only)".to_owned());
     }
 

@@ -460,11 +460,22 @@ pub fn cells(notation: &HostNotation, host: v1::Host) -> [String; COLUMNS.len()]
 }
 
 /// Escapes a cell so that spreadsheets do not treat it as a formula.
-pub fn spreadsheet_cell(cell: String) -> String {
+pub(super) fn spreadsheet_cell(cell: String) -> String {
     if cell.starts_with(|c: char| !c.is_alphanumeric() && !"{:".contains(c)) {
         format!("'{cell}")
     } else {
         cell
+    }
+}
+
+/// A field of a JSON object as a cell of an exported table.
+#[must_use]
+pub fn value_cell(value: &serde_json::Value) -> String {
+    match value {
+        serde_json::Value::Null => String::new(),
+        // In some locales a semicolon starts a new cell, which could be a formula.
+        serde_json::Value::String(text) => spreadsheet_cell(text.replace(';', "\\x3b")),
+        other => other.to_string(),
     }
 }
 

@@ -30,7 +30,7 @@ mod warnings;
 mod tests;
 
 pub use change::{Changes, Refusal, host_warnings};
-pub use csv_file::{cells, notation, read as read_file, read_hosts, spreadsheet_cell, titles};
+pub use csv_file::{cells, notation, read as read_file, read_hosts, titles, value_cell};
 pub use import::{ImportError, ImportOptions, ImportReport, file_error, import};
 pub use json::set_value;
 pub use list::{for_each, resources};

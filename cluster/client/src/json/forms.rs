@@ -144,6 +144,7 @@ pub(super) const UNIX_MILLIS: &[&str] = &[
     "Holding.from_unix_ms",
     "Holding.until_unix_ms",
     "LeasePiece.unix_ms",
+    "PoolInfo.empty_by_unix_ms",
     "ProcessInfo.unix_ms",
     "Sample.unix_ms",
     "TimeSpan.from_unix_ms",

@@ -6,6 +6,7 @@ use std::net::Ipv6Addr;
 use leasehold_model::network::auto::configured_name;
 use leasehold_proto::types::Prefix;
 use leasehold_proto::{convert, v1};
+use leasehold_store_formats::history::format_timestamp;
 use schemars::JsonSchema;
 use serde::Serialize;
 
@@ -28,6 +29,8 @@ pub struct Pool {
     pub in_use: String,
     /// `size` minus `in_use`. This includes space that is withheld for a frontend that is down.
     pub available: String,
+    /// When its last lease is to have ended. `null` unless it is being emptied.
+    pub empty_by: Option<String>,
 }
 
 impl From<&v1::PoolInfo> for Pool {
@@ -47,6 +50,8 @@ impl From<&v1::PoolInfo> for Pool {
             size: size.to_string(),
             in_use: in_use.to_string(),
             available: size.saturating_sub(in_use).to_string(),
+            empty_by: format_timestamp(info.empty_by_unix_ms)
+                .filter(|_| info.empty_by_unix_ms != 0),
         }
     }
 }

@@ -4,6 +4,7 @@
 
 use std::time::Duration;
 
+use jiff::Timestamp;
 use leasehold_model::network::keys::{Key, LIFETIMES, Notation};
 use leasehold_proto::time::Lifetime;
 use leasehold_proto::v1;
@@ -141,7 +142,22 @@ pub(super) fn value(table: &mut Table<'_>, key: &'static str, notation: Notation
             };
             table.parsed(key, parse)?.value
         }
+        Notation::Time => table.parsed(key, parse_time)?.value,
     })
+}
+
+/// A date starts at midnight UTC, so that a file means the same on every machine.
+fn parse_time(text: &str) -> Result<u64, String> {
+    let timestamp = text
+        .parse::<Timestamp>()
+        .or_else(|_| format!("{text}T00:00Z").parse());
+    timestamp
+        .ok()
+        .and_then(|timestamp| u64::try_from(timestamp.as_millisecond()).ok())
+        .filter(|unix_ms| *unix_ms != 0)
+        .ok_or_else(|| {
+            format!("invalid time `{text}`: expected a date, \"2030-06-01\", or a time with its offset from UTC, \"2030-06-01T04:00+02:00\"")
+        })
 }
 
 const ZERO_ERROR: &str = "must be greater than 0; omit it to use the default";
@@ -213,5 +229,9 @@ pub(super) fn text(notation: Notation, stored: Option<u64>) -> Option<toml::Valu
         Notation::Millis(_) | Notation::Autonomy => {
             format_duration(Duration::from_millis(value)).into()
         }
+        Notation::Time => Timestamp::from_millisecond(stored?.try_into().ok()?)
+            .ok()?
+            .to_string()
+            .into(),
     })
 }

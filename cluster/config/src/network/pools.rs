@@ -37,6 +37,10 @@ impl NetworkReader {
                     key.name,
                     format!("set this as `{}` under [lifetimes]", lifetime.name),
                 ),
+                None if key.name == "empty_by" => table.refuse(
+                    key.name,
+                    "set this on the pool that is to be emptied".to_owned(),
+                ),
                 None => read(
                     &mut table,
                     std::slice::from_ref(key),

@@ -5,7 +5,7 @@ use std::net::Ipv6Addr;
 use axum::Json;
 use axum::response::IntoResponse;
 use futures::stream;
-use leasehold_client::hosts::spreadsheet_cell;
+use leasehold_client::hosts::value_cell;
 use leasehold_client::lease::{self, parse_quarantine_ms};
 use leasehold_client::selectors::{parse_duid, parse_mac, parse_with_length};
 use leasehold_proto::types::Prefix;
@@ -14,7 +14,7 @@ use leasehold_store_formats::lease::ClientLease;
 use schemars::JsonSchema;
 use serde::de::IntoDeserializer;
 use serde::{Deserialize, Deserializer, Serialize};
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::spreadsheet;
 use crate::call::{self, Call, Page, Stale};
@@ -271,12 +271,7 @@ async fn export(call: Call) -> Result<impl IntoResponse, Problem> {
 
 fn cells(info: &v1::LeaseInfo) -> [String; COLUMNS.len()] {
     let lease = json!(ClientLease::from(info));
-    COLUMNS.map(|key| match &lease[key] {
-        Value::Null => String::new(),
-        // In some locales a semicolon starts a new cell, which could be a formula.
-        Value::String(text) => spreadsheet_cell(text.replace(';', "\\x3b")),
-        other => other.to_string(),
-    })
+    COLUMNS.map(|key| value_cell(&lease[key]))
 }
 
 /// The address in the path, with its prefix length or 0.

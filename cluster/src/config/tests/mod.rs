@@ -361,6 +361,7 @@ domain_search = ["example.org"]
 [[link]]
 name = "lan"
 prefixes = ["2001:db8:1::/64"]
+prefix_per_relay = false
 rapid_commit = true
 reconfigure = false
 require_reconfigure_accept = false

@@ -286,6 +286,7 @@ impl Ledger {
             }
         }
         events.push(StoreEvent::Batch(BatchOutcome {
+            unix_ms: 0,
             sequence: batch.sequence,
             unseen: Default::default(),
             stamp: ClusterTime::from_millis(1_000_000 + self.index.0),

@@ -53,6 +53,8 @@ pub enum Notation {
     Millis(u32),
     /// A positive duration in milliseconds, or `unlimited`.
     Autonomy,
+    /// A date or a timestamp, in Unix milliseconds.
+    Time,
 }
 
 /// The default for a key that the file omits.
@@ -245,6 +247,7 @@ pub const CLASS: &[Key<v1::Class>] = &[
 
 /// `[[link]]`
 pub const LINK: &[Key<v1::Link>] = &[
+    flag("prefix_per_relay", |l| &mut l.prefix_per_relay),
     flag("rapid_commit", |l| &mut l.rapid_commit),
     flag("reconfigure", |l| &mut l.reconfigure),
     flag("require_reconfigure_accept", |l| {
@@ -353,6 +356,12 @@ pub const POOL: &[Key<v1::Pool>] = &[
         Nothing,
     ),
     flag("renew_only", |p| &mut p.renew_only),
+    key(
+        "empty_by",
+        Notation::Time,
+        Long(|p| &mut p.empty_by_unix_ms),
+        Nothing,
+    ),
 ];
 
 /// `[[relationship]]`

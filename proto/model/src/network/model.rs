@@ -67,6 +67,8 @@ pub struct Link {
     /// On-link prefixes. They decide which link a client is on (SV-152, SV-154), and whether an address is right for
     /// that link (SV-321).
     pub prefixes: Vec<Prefix>,
+    /// Whether the link stands for several segments, each with one of the prefixes. They share the prefix pools.
+    pub prefix_per_relay: bool,
     /// Whether Rapid Commit is answered (SV-302).
     pub rapid_commit: bool,
     /// Options of this link. They take precedence over the global ones (OP-05).
@@ -102,6 +104,19 @@ impl Link {
         prefix.is_address()
             && !self.prefixes.is_empty()
             && !self.prefixes.iter().any(|on_link| on_link.contains(prefix))
+    }
+
+    /// With `prefix_per_relay`, the only prefix that is on-link behind a relay with this link-address.
+    #[must_use]
+    #[inline]
+    pub fn segment_of(&self, link_address: impl FnOnce() -> Option<u128>) -> Option<Prefix> {
+        if !self.prefix_per_relay {
+            return None;
+        }
+
+        let address = Prefix::address(link_address()?);
+        let containing = self.prefixes.iter().filter(|it| it.contains(address));
+        containing.min_by_key(|it| it.len_bits()).copied()
     }
 }
 

@@ -21,6 +21,8 @@ pub struct Needle {
     address: Vec<u8>,
     prefix: Option<Prefix>,
     only: Option<Field>,
+    /// Only the identifiers of a line match.
+    is_line: bool,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -83,6 +85,17 @@ impl Needle {
                 .unwrap_or_default(),
             prefix,
             only: None,
+            is_line: false,
+        }
+    }
+
+    /// Matches only an Interface-Id, Remote-Id or Subscriber-Id.
+    #[must_use]
+    pub fn of_line(text: &str) -> Self {
+        Self {
+            is_line: true,
+            prefix: None,
+            ..Self::new(text)
         }
     }
 
@@ -147,7 +160,14 @@ impl Needle {
     pub fn best_match(&self, identifiers: &Identifiers) -> Option<Match> {
         let candidates = identifiers
             .iter()
-            .filter(|(field, _)| self.only.is_none_or(|only| only == *field));
+            .filter(|(field, _)| self.only.is_none_or(|only| only == *field))
+            .filter(|(field, _)| {
+                !self.is_line
+                    || matches!(
+                        field,
+                        Field::InterfaceId | Field::RemoteId | Field::SubscriberId
+                    )
+            });
         candidates
             .filter_map(|(by, value)| {
                 Some(Match {

@@ -436,6 +436,8 @@ pub struct BatchOutcome {
     pub sequence: UpdateSeq,
     /// Cluster time of the log entry that contained the batch.
     pub stamp: ClusterTime,
+    /// The leader's wall-clock time at `stamp`. 0 if unknown.
+    pub unix_ms: u64,
     /// Whether the batch extended the session's autonomy. It does not if the session was superseded or is past its
     /// deadline.
     pub extended: bool,

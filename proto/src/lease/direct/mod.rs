@@ -108,6 +108,7 @@ impl LeaseUpdate {
         out.extra(11, self.extra.as_ref());
         out.later_fields(self.extra.as_ref());
         out.number(33, self.requested);
+        out.number(34, self.unix_secs);
     }
 
     /// Decodes and validates a [`v1::LeaseUpdate`].
@@ -133,13 +134,16 @@ impl LeaseUpdate {
             base_version: LogIndex(reader.number(10)?),
             extra: reader.extra(11)?,
             requested: false,
+            unix_secs: 0,
         };
 
         let extra = reader.later_fields(update.extra)?;
         let requested = reader.number::<u64>(33)? != 0;
+        let unix_secs = reader.number(34)?;
         reader.end(Self {
             extra,
             requested,
+            unix_secs,
             ..update
         })
     }

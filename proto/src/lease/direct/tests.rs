@@ -52,7 +52,7 @@ prop_compose! {
             kind, prefix, pool, binding, preferred_lifetime_secs, valid_lifetime_secs, relay, reconfigure, name,
             valid_until_ms: long[0], ack_until_ms: long[1], client_last_contact_ms: long[2], base_version: long[3],
             client_interface: long[8], first_binding_id: long[9], server_interface: interface.to_owned(),
-            requested: long[3] % 2 == 1,
+            requested: long[3] % 2 == 1, unix_secs: valid_lifetime_secs,
         };
         (lease, update)
     }

@@ -1,7 +1,8 @@
 //! Queries on a node's lease history: assignments, changes and gaps.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
+use leasehold_proto::convert;
 use leasehold_proto::types::{Duid, Prefix};
 use leasehold_proto::v1::{self, TimeSpan};
 use leasehold_store_formats::assignments::{Assignments, HistoryQuery};
@@ -116,46 +117,76 @@ impl History {
         &self,
         query: &HistoryQuery,
         during: TimeSpan,
-        (as_of, mut current): ((u64, u64), Vec<v1::Change>),
+        (as_of, current): ((u64, u64), Vec<v1::Change>),
         now_unix_ms: u64,
     ) -> Result<(Vec<v1::Holding>, bool), DiskError> {
-        let prefixes: Vec<v1::Prefix>;
-        let subjects = match query {
-            HistoryQuery::Client(duid) => vec![Subject::Client(duid.as_bytes())],
-            HistoryQuery::Address(address) => {
-                let lengths = self.summary.lock().mark.lengths_bits.clone();
-                let containing = lengths
-                    .into_iter()
-                    .filter_map(|bits| Prefix::containing(*address, bits).ok());
-                prefixes = containing.map(Into::into).collect();
-                prefixes.iter().map(Subject::Prefix).collect()
-            }
-        };
-
         let from = during.from_unix_ms.max(self.retained_from(now_unix_ms));
         if from > during.until_unix_ms {
             return Ok((Vec::new(), false));
         }
 
-        let mut assignments = Assignments::new(span(from, during.until_unix_ms));
-        let db = self.db()?;
-        for subject in subjects {
-            db.scan_subject(subject, 0, |change| {
-                let is_newer = (change.at_unix_ms, change.index) > as_of;
-                // An expired lease adds nothing to its history record, and its times have drifted with each outage.
-                current.retain(|old| {
-                    prefix(old) != prefix(&change)
-                        || !is_newer && old.kind() != v1::ChangeKind::Expired
-                });
-                assignments.push(change);
-                true
-            })?;
+        let mut by_prefix = BTreeMap::<_, Vec<_>>::new();
+        for change in current {
+            by_prefix.entry(prefix(&change)).or_default().push(change);
         }
 
-        for change in current {
+        let mut assignments = Assignments::new(span(from, during.until_unix_ms));
+        self.for_each_change(query, |change| {
+            if let Some(current) = by_prefix.get_mut(&prefix(&change)) {
+                let is_newer = (change.at_unix_ms, change.index) > as_of;
+                // An expired lease adds nothing to its history record, and its times have drifted with each outage.
+                current.retain(|old| !is_newer && old.kind() != v1::ChangeKind::Expired);
+            }
+            assignments.push(change);
+        })?;
+
+        for change in by_prefix.into_values().flatten() {
             assignments.push(change);
         }
         Ok(assignments.finish(now_unix_ms))
+    }
+
+    /// Visits the changes that match a query. Those of one address are in order.
+    fn for_each_change(
+        &self,
+        query: &HistoryQuery,
+        mut visit: impl FnMut(v1::Change),
+    ) -> Result<(), DiskError> {
+        let db = self.db()?;
+        let mut visit = |change| {
+            visit(change);
+            true
+        };
+
+        match query {
+            HistoryQuery::Client(duid) => {
+                db.scan_subject(Subject::Client(duid.as_bytes()), 0, visit)
+            }
+            HistoryQuery::Address(address) => {
+                let lengths = self.summary.lock().mark.lengths_bits.clone();
+                lengths
+                    .into_iter()
+                    .filter_map(|bits| Prefix::containing(*address, bits).ok())
+                    .try_for_each(|containing| {
+                        db.scan_subject(Subject::Prefix(&containing.into()), 0, &mut visit)
+                    })
+            }
+            // The index is hashed, so it cannot tell what lies inside a prefix.
+            HistoryQuery::Overlapping(wanted) => db.scan(ChangeId::default(), |change| {
+                !prefix(&change).is_some_and(|own| own.overlaps(*wanted)) || visit(change)
+            }),
+        }
+    }
+
+    /// Whether the history has delegated prefixes that are longer than this one.
+    pub(crate) fn has_longer_prefixes(&self, prefix: Prefix) -> bool {
+        let longer = u32::from(prefix.len_bits()) + 1..128;
+        self.summary
+            .lock()
+            .mark
+            .lengths_bits
+            .iter()
+            .any(|bits| longer.contains(bits))
     }
 
     /// Returns up to `limit` clients that may have had this MAC address or port since a given time. Blocks.
@@ -262,6 +293,6 @@ fn since(mut periods: Vec<TimeSpan>, from_unix_ms: u64) -> Vec<TimeSpan> {
     periods
 }
 
-fn prefix(change: &v1::Change) -> Option<&v1::Prefix> {
-    change.holder.as_ref()?.prefix.as_ref()
+fn prefix(change: &v1::Change) -> Option<Prefix> {
+    convert::prefix(change.holder.as_ref()?.prefix.as_ref()?).ok()
 }

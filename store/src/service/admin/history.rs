@@ -3,13 +3,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use leasehold_model::network::Network;
 use leasehold_model::search::{Field, Identifiers, Needle};
 use leasehold_proto::convert;
 use leasehold_proto::lease::{Lease, LeaseState};
-use leasehold_proto::types::{Duid, Prefix};
+use leasehold_proto::types::{Duid, IaKind, Prefix};
 use leasehold_proto::v1::find_holdings_request::Of;
 use leasehold_proto::v1::{self, ChangeKind, TimeSpan};
 use leasehold_store_core::machine::{Change, ChangedRecord};
+use leasehold_store_formats::history::{format_timestamp, hex};
 use leasehold_store_raft::SideRecord;
 use leasehold_store_raft::TimedLock;
 use leasehold_store_raft::rocks::DiskError;
@@ -48,21 +50,28 @@ pub(super) struct Subjects {
 }
 
 impl Subjects {
-    /// The history's index is hashed, so only current records can tell which addresses inside a prefix to look up.
-    fn of_prefix(prefix: Prefix, replica: &SharedReplica) -> Self {
-        let mut matches = Matches::new(replica, QUERIES_MAX + 1);
+    fn of_prefix(prefix: Prefix, replica: &SharedReplica, history: &History) -> Self {
+        let mut matches = Matches::new(replica, ASSIGNMENTS_MAX);
         matches.add_overlapping(prefix);
+        let current = matches.iter().filter_map(|(_, record)| record.assignment());
+        let mut addresses = Vec::from_iter(current.map(|(inner, _)| inner.bits()));
+        addresses.sort_unstable();
+        addresses.dedup();
 
-        let mut queries = BTreeMap::from([(HistoryQuery::Address(prefix.bits()), Wanted::All)]);
-        for (_, record) in matches.iter() {
-            if let Some((inner, _)) = record.assignment()
-                && prefix.contains(inner)
-            {
-                queries.insert(HistoryQuery::Address(inner.bits()), Wanted::All);
-            }
-        }
+        // The usual question is about one delegated prefix, which the index answers.
+        let network = replica.lock().machine.network().cloned();
+        let is_one_lease = prefix.is_address()
+            || !history.has_longer_prefixes(prefix)
+                && network.is_some_and(|network| is_only_delegated(&network, prefix));
+        let query = if is_one_lease {
+            HistoryQuery::Address(prefix.bits())
+        } else {
+            HistoryQuery::Overlapping(prefix)
+        };
+
         Self {
-            queries,
+            queries: [(query, Wanted::All)].into(),
+            addresses,
             ..Self::default()
         }
     }
@@ -203,7 +212,8 @@ impl AdminService {
                 let address =
                     convert::address(&prefix.address, "prefix").map_err(|e| invalid(&e))?;
                 let prefix = Prefix::new(address, prefix.length_bits).map_err(|e| invalid(&e))?;
-                let subjects = Subjects::of_prefix(prefix, &self.replica);
+                let subjects =
+                    Subjects::of_prefix(prefix, &self.replica, &*self.history(request.stale)?);
                 return self
                     .assignments_of(subjects, request.during, request.stale)
                     .await;
@@ -213,9 +223,10 @@ impl AdminService {
                 Duid::new(bytes).map_err(|e| invalid(&e))?.as_bytes(),
             ),
             Some(Of::Mac(bytes)) => mac_needle(bytes)?,
-            None => {
+            Some(Of::Line(text)) if !text.trim().is_empty() => Needle::of_line(text),
+            Some(Of::Line(_)) | None => {
                 return Err(Status::invalid_argument(
-                    "specify an address, a prefix, a DUID or a MAC address",
+                    "specify an address, a prefix, a DUID, a MAC address or a line",
                 ));
             }
         };
@@ -365,6 +376,44 @@ impl AdminService {
     }
 }
 
+/// Whether a prefix lies in a prefix pool, and clients cannot register addresses inside it.
+fn is_only_delegated(network: &Network, prefix: Prefix) -> bool {
+    network.pools_at(prefix).any(|pool| {
+        pool.kind == IaKind::Pd
+            && pool.geometry.length_bits() <= prefix.len_bits()
+            && network
+                .link(pool.link)
+                .is_some_and(|link| !link.register_addresses)
+    })
+}
+
+/// Describes a query for the audit log.
+pub(super) fn audit_subject(of: Option<&Of>, during: Option<TimeSpan>) -> String {
+    let mut subject = match of {
+        Some(Of::Address(bytes)) => super::audit::address(bytes),
+        Some(Of::Prefix(prefix)) => format!(
+            "{}/{}",
+            super::audit::address(&prefix.address),
+            prefix.length_bits
+        ),
+        Some(Of::Duid(bytes)) => format!("DUID {}", hex(bytes)),
+        Some(Of::Mac(bytes)) => format!("MAC {}", hex(bytes)),
+        Some(Of::Line(text)) => format!("line {text}"),
+        None => "all changes".to_owned(),
+    };
+
+    let during = during.unwrap_or(span(0, u64::MAX));
+    for (word, unix_ms) in [
+        ("from", during.from_unix_ms),
+        ("until", during.until_unix_ms),
+    ] {
+        if let Some(time) = format_timestamp(unix_ms).filter(|_| unix_ms != 0) {
+            subject.extend([" ", word, " ", &time]);
+        }
+    }
+    subject
+}
+
 fn during(requested: Option<TimeSpan>) -> Result<TimeSpan, Status> {
     match requested.unwrap_or(span(0, u64::MAX)) {
         during if during.from_unix_ms <= during.until_unix_ms => Ok(during),
@@ -388,6 +437,12 @@ fn current_state(
             machine.lease_covering(*address).into_iter().collect(),
             std::slice::from_ref(address),
         ),
+        HistoryQuery::Overlapping(_) => {
+            let covering = unindexed
+                .iter()
+                .filter_map(|address| machine.lease_covering(*address));
+            (covering.collect(), unindexed)
+        }
         HistoryQuery::Client(duid) => {
             let links = network.iter().flat_map(|network| &network.links);
             (
@@ -443,6 +498,7 @@ fn current_state(
     let change = |(kind, record)| {
         history::change(
             &Change {
+                unix_secs: 0,
                 kind,
                 record,
                 frontend: None,

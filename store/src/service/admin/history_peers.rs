@@ -13,7 +13,9 @@ use leasehold_store_raft::{MAX_MESSAGE_BYTES, NodeAddress};
 use tonic::transport::Channel;
 use tonic::{Code, Request, Response, Status};
 
+use super::history::audit_subject;
 use super::{AdminService, errors};
+use crate::service::audit::record_query;
 
 const INDEX_METADATA: &str = "leasehold-leader-index";
 /// Shorter than a client's timeout, so that the client learns which node failed.
@@ -27,7 +29,13 @@ impl AdminService {
         request: Request<v1::FindHoldingsRequest>,
     ) -> Result<v1::FindHoldingsAnswer, Status> {
         if !self.follow_leader(&request).await? {
-            self.prepare_read(&request, request.get_ref().stale).await?;
+            let query = request.get_ref();
+            self.prepare_read(&request, query.stale).await?;
+            record_query(
+                &self.replica,
+                &request,
+                &audit_subject(query.of.as_ref(), query.during),
+            );
         }
 
         let request = request.into_inner();
@@ -50,7 +58,13 @@ impl AdminService {
                 &request,
                 &[Role::Admin, Role::Operator, Role::Viewer, Role::Store],
             )?;
-            self.ensure_current(request.get_ref().stale).await?;
+            let query = request.get_ref();
+            self.ensure_current(query.stale).await?;
+
+            // Further pages have the same subject, and count as repetitions.
+            if require_role(&request, &Role::READERS).is_ok() {
+                record_query(&self.replica, &request, &audit_subject(None, query.during));
+            }
         }
 
         let request = request.into_inner();
@@ -65,11 +79,26 @@ impl AdminService {
         &self,
         request: Request<v1::SearchRequest>,
     ) -> Result<v1::SearchAnswer, Status> {
-        if !self.follow_leader(&request).await? {
-            self.prepare_read(&request, request.get_ref().stale).await?;
+        if self.follow_leader(&request).await? {
+            return self.search_with_peers(request.into_inner()).await;
         }
+        self.prepare_read(&request, request.get_ref().stale).await?;
 
-        let request = request.into_inner();
+        let answer = self.search_with_peers(request.get_ref().clone()).await?;
+        if answer
+            .history
+            .as_ref()
+            .is_some_and(|history| !history.holdings.is_empty())
+        {
+            record_query(&self.replica, &request, &request.get_ref().text);
+        }
+        Ok(answer)
+    }
+
+    async fn search_with_peers(
+        &self,
+        request: v1::SearchRequest,
+    ) -> Result<v1::SearchAnswer, Status> {
         let _records = self.replica.lock().keep_records()?;
         let mut answer = self.handle_search(&request).await?;
         if answer.more || !self.needs_peer(request.stale) {

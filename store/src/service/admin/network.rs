@@ -124,6 +124,31 @@ fn describe_displaced(machine: &Machine, new: &Network, moves: &[[Arc<Host>; 2]]
 }
 
 /// The last version that an operator applied. Automatic changes under `[auto]` may have followed it.
+/// A mistyped year would renumber all clients of a pool at once, which cannot be undone.
+fn refuse_past_dates(new: &Network, active: Option<&Network>) -> Result<(), Status> {
+    let now = clock::unix_ms();
+    let is_known = |date| {
+        active.is_some_and(|it| {
+            it.pools
+                .iter()
+                .any(|pool| pool.empty_by_unix_ms == Some(date))
+        })
+    };
+
+    for pool in &new.pools {
+        if pool
+            .empty_by_unix_ms
+            .is_some_and(|date| date < now && !is_known(date))
+        {
+            return Err(Status::invalid_argument(format!(
+                "pool `{}`: `empty_by` is in the past; set a later date, or remove the key",
+                pool.name
+            )));
+        }
+    }
+    Ok(())
+}
+
 fn last_applied(machine: &Machine) -> u64 {
     machine
         .versions()
@@ -385,9 +410,15 @@ impl AdminService {
         })
         .await?;
 
-        if network.hosts.iter().any(|host| !host.relay.is_empty()) {
+        if network.hosts.iter().any(|host| !host.relay.is_empty())
+            || network.links.iter().any(|link| link.prefix_per_relay)
+            || network.pools.iter().any(|pool| pool.empty_by_unix_ms != 0)
+        {
             self.require_upgraded()?;
         }
+
+        let active = self.replica.lock().machine.network().cloned();
+        refuse_past_dates(&checked, active.as_deref())?;
 
         let concrete = self.expand(&network, &checked).await?;
         let host_warnings = self.check_hosts(&checked, &concrete).await?;

@@ -148,6 +148,7 @@ fn info(replica: &Replica, view: &PoolView, with_shares: bool) -> v1::PoolInfo {
         retired: view.retired,
         shrinking: view.shrinking,
         renew_only: view.renew_only,
+        empty_by_unix_ms: offered.and_then(|pool| pool.empty_by_unix_ms).unwrap_or(0),
         waits_after_restore: view.waits_after_restore,
         restore_hold_until_ms: view.restore_hold_until.as_millis(),
         slots: bytes(view.slots),

@@ -45,6 +45,14 @@ pub(super) fn link_address_of(lease: &Lease) -> Option<Prefix> {
     )))
 }
 
+/// An address on the segment where a lease is in use.
+fn place_of(lease: &Lease) -> Option<Prefix> {
+    match lease.binding.kind {
+        IaKind::Na => Some(lease.prefix),
+        IaKind::Pd => link_address_of(lease),
+    }
+}
+
 pub(super) fn no_link(address: Prefix) -> Status {
     Status::not_found(format!("{} is not on any configured link", address.ip()))
 }
@@ -58,6 +66,8 @@ pub(super) struct Selection {
     /// The requested link-address, if the network has `select` rules. Only the leases show which links those rules
     /// choose for it.
     pub(super) relayed_under: Option<Prefix>,
+    /// On a link with `prefix_per_relay`, the prefix of the requested link-address.
+    segment: Option<Prefix>,
     only_prefixes: bool,
 }
 
@@ -109,6 +119,10 @@ impl Selection {
             link => link.map(|link| BTreeSet::from([link])),
         });
         let links = links.transpose()?;
+        let segment = link_address.and_then(|address| {
+            let link = machine.network()?.link_at(address)?;
+            link.segment_of(|| Some(address.bits()))
+        });
 
         let address = if let Some(By::Address(bytes)) = &by {
             Some(read(bytes, "address")?)
@@ -133,6 +147,7 @@ impl Selection {
             by,
             links,
             relayed_under,
+            segment,
             only_prefixes,
         })
     }
@@ -167,6 +182,9 @@ impl Selection {
                 || self
                     .relayed_under
                     .is_some_and(|address| link_address_of(lease) == Some(address)))
+            && self
+                .segment
+                .is_none_or(|segment| place_of(lease).is_some_and(|place| segment.contains(place)))
             && self
                 .address
                 .is_none_or(|address| lease.prefix.contains(address))
@@ -216,7 +234,10 @@ pub(super) fn to_wire(
         .map(|path| path.link_address.clone())
         .filter(|address| !address.is_empty());
     let from_link = link
-        .and_then(|link| link.prefixes.first())
+        .and_then(|link| {
+            let segment = link.segment_of(|| Some(place_of(lease)?.bits()));
+            segment.or(link.prefixes.first().copied())
+        })
         .map(|prefix| prefix.ip().octets().to_vec());
 
     let v1::Lease {

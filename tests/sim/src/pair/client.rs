@@ -45,6 +45,8 @@ impl Response {
 pub struct Relay {
     /// The last group of its address.
     pub number: u16,
+    /// Its address is in `2001:db8:SEGMENT::/64`.
+    pub segment: u16,
     /// Empty if the relay sends none.
     pub interface_id: String,
     pub mac: Option<[u8; 6]>,
@@ -59,6 +61,7 @@ impl Relay {
     pub fn new(number: u16, interface_id: &str) -> Self {
         Self {
             number,
+            segment: 1,
             interface_id: interface_id.to_owned(),
             mac: None,
             remote_id: String::new(),
@@ -68,7 +71,7 @@ impl Relay {
 
     #[must_use]
     pub fn address(&self) -> Ipv6Addr {
-        Ipv6Addr::new(0x2001, 0xdb8, 1, 0, 0, 0, 0, self.number)
+        Ipv6Addr::new(0x2001, 0xdb8, self.segment, 0, 0, 0, 0, self.number)
     }
 
     /// Returns the source address and the datagram.

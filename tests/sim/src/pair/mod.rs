@@ -25,6 +25,8 @@ use leasehold_store_core::machine::{Applied, Bootstrap, Command, CommandBatch, M
 use leasehold_store_core::manager::{
     ConnectionId, LeaderClock, ManagerOutput, ManagerSettings, SessionManager, Token,
 };
+use leasehold_store_formats::history_record::{self, Clocks};
+use leasehold_store_formats::wall_clock::WallClock;
 use prost::Message;
 use std::collections::{BTreeMap, VecDeque};
 use std::net::Ipv6Addr;
@@ -103,6 +105,8 @@ pub struct Pair {
     pub queries: Vec<v1::HostQuery>,
     /// Log entries between checks of the machine's invariants, whose cost grows with the number of leases.
     pub entries_per_check: u64,
+    /// The lease history, if the scenario has asked for one.
+    pub history: Option<Vec<v1::Change>>,
 }
 
 impl Pair {
@@ -126,6 +130,7 @@ impl Pair {
             replies: Vec::new(),
             queries: Vec::new(),
             entries_per_check: 1,
+            history: None,
         };
         let bootstrap = Bootstrap {
             id: ClusterId(1),
@@ -313,6 +318,12 @@ impl Pair {
     #[must_use]
     pub fn now(&self) -> LocalTime {
         self.now
+    }
+
+    /// The time on the store's wall clock.
+    #[must_use]
+    pub fn unix_ms(&self) -> u64 {
+        1_800_000_000_000 + self.now.as_nanos() / 1_000_000
     }
 
     /// The store's record of a lease.
@@ -549,10 +560,24 @@ impl Pair {
         );
         let batch = CommandBatch {
             entropy,
+            unix_ms: self.unix_ms(),
             ..CommandBatch::new(self.clock.stamp(self.now), commands)
         };
         let batch = CommandBatch::decode(&batch.encode()).expect("an entry can be read");
-        let applied = self.machine.apply(LogIndex(self.index), &batch);
+        let (applied, changes) = self
+            .machine
+            .apply_with_changes(LogIndex(self.index), &batch);
+        if let Some(history) = &mut self.history {
+            let network = self.machine.network().map(AsRef::as_ref);
+            let clocks = Clocks {
+                time: self.machine.time(),
+                unix_ms: batch.unix_ms,
+            };
+            let record =
+                |change| history_record::change(change, network, clocks, &WallClock::default());
+            history.extend(changes.iter().map(record));
+        }
+
         if self.index.is_multiple_of(self.entries_per_check) {
             if let Err(violation) = leasehold_store_core::machine::invariants::check(&self.machine)
             {

@@ -1,9 +1,10 @@
 //! Random operator changes to the network configuration.
 //!
 //! Each change leaves it valid. They cover all of docs/design/safety.md#configuration-changes: pools are removed,
-//! repartitioned, grown at either end, shrunk, renamed, closed and moved; durations are raised and lowered; partners
+//! repartitioned, grown at either end, shrunk, renamed, closed, emptied and moved; durations are raised and lowered; partners
 //! are swapped and replaced; and the frontends and shard count of `[auto]` change.
 
+use super::clock::START_UNIX_MS;
 use leasehold_proto::v1;
 use rand::Rng;
 use rand::rngs::SmallRng;
@@ -94,7 +95,13 @@ pub(super) fn change(
             "a pool begins earlier"
         }
         11 => {
-            network.pools[pool].renew_only ^= true;
+            let pool = &mut network.pools[pool];
+            pool.renew_only ^= true;
+            pool.empty_by_unix_ms = 0;
+            if pool.renew_only && pool.valid_lifetime_secs != u32::MAX && rng.random() {
+                pool.empty_by_unix_ms = START_UNIX_MS + rng.random_range(0..1_200_000);
+                return "a pool is to be emptied";
+            }
             "a pool is closed to new clients, or opened again"
         }
         _ => {

@@ -8,6 +8,9 @@ use std::time::Duration;
 /// True time: nanoseconds since the run began.
 pub(super) type Nanos = u64;
 
+/// The time on the wall clocks of the store nodes when the run begins.
+pub(super) const START_UNIX_MS: u64 = 1_800_000_000_000;
+
 pub(super) const fn ms(ms: u64) -> Nanos {
     ms * 1_000_000
 }

@@ -121,6 +121,7 @@ impl World {
         let now = self.store.reference.time();
         let valid = Lifetime::from_wire(600);
         Some(LeaseUpdate {
+            unix_secs: 0,
             requested: false,
             kind: UpdateKind::Promise,
             prefix,

@@ -5,6 +5,7 @@ mod handover;
 mod model;
 mod optimised;
 mod provider;
+mod renumbering;
 mod sabotage;
 mod simulation;
 mod soak;

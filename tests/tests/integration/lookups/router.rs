@@ -146,7 +146,7 @@ impl Router {
 
     /// Repeats a message until it is answered and `check` holds.
     #[track_caller]
-    pub(super) fn repeat(
+    pub(crate) fn repeat(
         &mut self,
         cluster: &mut LocalCluster,
         kind: u8,

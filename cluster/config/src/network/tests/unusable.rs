@@ -80,6 +80,10 @@ fn classes_that_exclude_every_client() {
 #[test]
 fn items_with_nothing_to_offer() {
     expect(["", "", "renew_only = true"], "every pool of the link");
+    expect(
+        ["", "", "empty_by = '2030-06-01T04:00+02:00'"],
+        "moves nobody",
+    );
     expect(["", "", "autonomy = '1ms'"], "stops all assignments");
     assert!(warnings(&MINIMAL.replace("/64\"\n", "/128\"\n")).contains("anycast"));
     expect(

@@ -95,12 +95,21 @@ pub(super) fn divide<'k>(
         .filter(|prefix| remainder(*prefix, &taken) == [*prefix])
         .collect();
 
+    let mut shared = BTreeSet::new();
+
     // Each prefix pool gets what is neither on a link nor in an earlier pool.
     for (subnet, space) in subnets().zip(spaces.iter_mut().flatten()) {
         for pool in subnet.scopes[0].list("pd-pools") {
             let Some((prefix, length)) = prefix_pool(pool) else {
                 continue;
             };
+
+            if subnet.shares_prefix_pool && !shared.insert((owners[&subnet.prefix].0, prefix)) {
+                pool.mark_unneeded(
+                    "the link has this pool from an earlier subnet, with that subnet's settings",
+                );
+                continue;
+            }
 
             // A link may be the excluded part of a delegated prefix (RFC 6603).
             let excluded = read_prefix(pool, "excluded-prefix", "excluded-prefix-len")
@@ -207,7 +216,7 @@ fn ranges<'k>(
 ) -> Vec<PoolRange<'k>> {
     if parts.is_empty() {
         node.mark_skipped(
-            "the whole pool overlaps a subnet or another pool; give each link its own pool",
+            "the whole pool overlaps a subnet or another pool; give each link its own pool, or share it among relays with `prefix_per_relay`",
         );
     } else if parts != whole {
         node.mark_changed(

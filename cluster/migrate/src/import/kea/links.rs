@@ -13,6 +13,7 @@ use super::options::Setting;
 use super::radius;
 use super::registration;
 use super::selection::LinkSelection;
+use super::shared_pools;
 use super::subnet::{Selector, Subnet};
 use super::subnet_ids;
 use super::tagged::Level;
@@ -91,6 +92,7 @@ pub(super) fn group(server: &Node) -> Vec<Vec<Subnet<'_>>> {
     }
 
     merge_by_relays(&mut links);
+    shared_pools::merge(&mut links);
     links.retain(|subnets| !subnets.is_empty());
     links
 }
@@ -276,6 +278,9 @@ impl<'k> Conversion<'k> {
 
     /// Writes the settings that Kea has for a subnet or for the whole server, but Leasehold for a link.
     fn write_features(&self, link: &str, subnets: &[Subnet<'k>], table: &mut Table) {
+        if subnets[0].shares_prefix_pool {
+            table.set("prefix_per_relay", true);
+        }
         write_rapid_commit(link, subnets, table);
 
         if let Some(setting) = self.identifiers.identify_by {
@@ -359,7 +364,12 @@ fn report_combined(link: &str, subnets: &[Subnet<'_>], is_shared_network: bool) 
         );
     }
     for subnet in subnets {
-        if !is_shared_network {
+        if subnet.shares_prefix_pool {
+            subnet.scopes[0].mark_changed(format!(
+                "merged into link {link} with the other subnets that have its prefix pool; the link-address still \
+                 selects the addresses, but all prefix pools and their options serve every relay"
+            ));
+        } else if !is_shared_network {
             subnet.scopes[0].mark_changed(format!(
                 "clients can use the pools and reservations of every subnet on link {link} that admits them, \
                  whereas Kea selects one subnet"

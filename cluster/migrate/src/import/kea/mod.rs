@@ -27,6 +27,7 @@ mod registration;
 mod relay_info;
 mod repeated_hosts;
 mod selection;
+mod shared_pools;
 mod stored_hosts;
 mod subnet;
 pub(crate) mod subnet_ids;

@@ -16,6 +16,8 @@ pub(super) struct Subnet<'k> {
     pub(super) prefix: Prefix,
     /// Each selector with the node that sets it.
     pub(super) selectors: Vec<(Selector<'k>, &'k Node)>,
+    /// It is on a link with other relays' subnets, because they repeat a prefix pool.
+    pub(super) shares_prefix_pool: bool,
 }
 
 impl<'k> Subnet<'k> {
@@ -27,6 +29,7 @@ impl<'k> Subnet<'k> {
             id,
             selectors: selectors(&scopes[..scopes.len() - 1]),
             scopes,
+            shares_prefix_pool: false,
         })
     }
 

@@ -66,7 +66,7 @@ pub(super) fn choose(
     relay: Option<&RelayChain<'_>>,
 ) -> Option<LinkMatch> {
     let received_on = received_on.map(|link| (link, LinkSource::Interface));
-    match relay {
+    let (link, by) = match relay {
         Some(chain) => choose_relayed(topology, packet, chain, received_on),
         None if comes_from_neighbour(packet) => received_on,
         // The group's scope is wider than the link, so the sender may be remote and its source address forged.
@@ -78,7 +78,10 @@ pub(super) fn choose(
                 .map(|link| (link, LinkSource::SourceAddress))
                 .or(received_on)
         }
-    }
+    }?;
+
+    // Nothing but a link-address tells which segment of such a link the client is on.
+    (by == LinkSource::LinkAddress || !topology.link(link).prefix_per_relay).then_some((link, by))
 }
 
 /// Whether a datagram originated on the receiving link: it has a link-scoped multicast destination or a link-local

@@ -26,6 +26,10 @@ pub(super) struct QueuedUpdate {
     with_extra: bool,
     /// See [`LeaseUpdate::requested`].
     requested: bool,
+    /// See [`LeaseUpdate::unix_secs`]. A renewal keeps the time of the unreported promise before it.
+    unix_secs: u32,
+    /// The same for `then`.
+    then_unix_secs: u32,
     /// The expiry time for the store to acknowledge.
     ack_until: ClusterTime,
     /// The version of the record on which a Release or Decline is based.
@@ -38,6 +42,7 @@ impl QueuedUpdate {
         Some(Self {
             kind: self.then?,
             then: None,
+            unix_secs: self.then_unix_secs,
             with_extra: false,
             ack_until: ClusterTime::ZERO,
             ..self
@@ -51,6 +56,7 @@ impl QueuedUpdate {
             ack_until: self.ack_until,
             base_version: self.base_version,
             requested,
+            unix_secs: self.unix_secs,
             ..update
         }
     }
@@ -73,6 +79,8 @@ pub(super) struct DirtyQueue {
     /// In queue order.
     marks: VecDeque<Mark>,
     pub(super) changed: Changed,
+    /// The time of the current batch of Replies.
+    pub(super) unix_secs: u32,
 }
 
 impl Default for DirtyQueue {
@@ -84,6 +92,7 @@ impl Default for DirtyQueue {
             awaited: 0,
             marks: VecDeque::new(),
             changed: Changed::default(),
+            unix_secs: 0,
         }
     }
 }
@@ -237,13 +246,18 @@ impl DirtyQueue {
             record.version()
         };
 
+        let unix_secs = self.unix_secs;
         match self.get_mut(record.dirty_at()) {
             // The store must receive the lease before its end.
             Some(queued) if queued.kind == UpdateKind::Promise && kind != UpdateKind::Promise => {
                 queued.then = Some(kind);
+                queued.then_unix_secs = unix_secs;
                 queued.base_version = base_version;
             }
             Some(queued) => {
+                if queued.kind != kind {
+                    queued.unix_secs = unix_secs;
+                }
                 queued.kind = kind;
                 queued.then = None;
                 queued.with_extra |= with_extra;
@@ -257,6 +271,8 @@ impl DirtyQueue {
                     then: None,
                     with_extra,
                     requested: false,
+                    unix_secs,
+                    then_unix_secs: 0,
                     ack_until,
                     base_version,
                 };

@@ -46,6 +46,14 @@ pub(super) fn check_links(c: &mut Checker, wire: &v1::Network) -> Vec<Link> {
             c.fail(item, "interface_id", "is not supported: use `selectors`");
         }
 
+        if link.prefix_per_relay && !link.selectors.is_empty() {
+            c.fail(
+                item,
+                "prefix_per_relay",
+                "needs each relay's link-address, so it cannot be combined with `select` or `interface_id`",
+            );
+        }
+
         let options = options(c, item, link.options.as_ref());
         check_class_names(c, item, &link.classes);
         let link_names = check_names(c, item, link.names.as_ref(), wire);
@@ -60,6 +68,7 @@ pub(super) fn check_links(c: &mut Checker, wire: &v1::Network) -> Vec<Link> {
             id: LinkId(id_or_position(link.id, i)),
             name: link.name.clone(),
             prefixes,
+            prefix_per_relay: link.prefix_per_relay,
             rapid_commit: link.rapid_commit,
             options,
             selectors,

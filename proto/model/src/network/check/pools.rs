@@ -141,6 +141,8 @@ fn pool(
 ) -> Pool {
     let unlimited = wire.autonomy_ms == u64::MAX;
     let lifetimes = wire.lifetimes.unwrap_or_default();
+    let renew_only = wire.renew_only || wire.empty_by_unix_ms != 0;
+
     Pool {
         id: PoolId(id),
         name: wire.name.clone(),
@@ -172,12 +174,13 @@ fn pool(
         options: stored_options(wire.options.as_ref()),
         classes: wire.classes.clone(),
         reserve_permille: match wire.reserve_permille {
-            _ if wire.renew_only => 0,
+            _ if renew_only => 0,
             Some(permille) => u16::try_from(permille).unwrap_or(1000),
             None if geometry.last_slot() < DEFAULT_RESERVE_SLOTS_MAX => RESERVE_PERMILLE,
             None => 0,
         },
-        renew_only: wire.renew_only,
+        renew_only,
+        empty_by_unix_ms: (wire.empty_by_unix_ms != 0).then_some(wire.empty_by_unix_ms),
         in_order: wire.allocator() == v1::Allocator::InOrder,
         affinity: Duration::from_secs(u64::from(wire.affinity_secs.unwrap_or(0))),
         free_leases_kept: wire.free_leases_kept,
@@ -222,6 +225,17 @@ fn check_times(c: &mut Checker, item: Item, p: &v1::Pool) {
     }
     if p.reserve_permille.is_some_and(|permille| permille > 1000) {
         c.fail(item, "reserve", "must be from 0 to 1 (the whole pool)");
+    }
+    if p.empty_by_unix_ms != 0
+        && Lifetime::from_wire(p.valid_lifetime_secs)
+            .finite_secs()
+            .is_none()
+    {
+        c.fail(
+            item,
+            "empty_by",
+            "needs a finite valid lifetime, because clients with infinite leases never renew",
+        );
     }
     if p.autonomy_ms == 0 {
         c.fail(

@@ -184,11 +184,15 @@ fn pools(network: &Network, warn: Warn<'_>) {
         .pools
         .iter()
         .filter(|pool| !pool.renew_only)
-        .map(|pool| pool.link)
+        .map(|pool| (pool.link, pool.kind))
         .collect();
 
     for (i, pool) in network.pools.iter().enumerate() {
-        if !open.contains(&pool.link) {
+        let is_open = |kind| open.contains(&(pool.link, kind));
+        if pool.empty_by_unix_ms.is_some() && !is_open(pool.kind) {
+            let message = "moves nobody, and new clients get no lease, until the link has another pool of this kind";
+            warn(Item::Pool(i), "empty_by", message.to_owned());
+        } else if !is_open(IaKind::Na) && !is_open(IaKind::Pd) {
             let message = "is set on every pool of the link, so new clients get no lease without a reservation";
             warn(Item::Pool(i), "renew_only", message.to_owned());
         }

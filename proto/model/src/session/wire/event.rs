@@ -105,6 +105,7 @@ impl From<&BatchOutcome> for v1::BatchOutcome {
             unseen: Some(Box::new(b.unseen.into())),
             sequence: b.sequence.0,
             stamp_ms: b.stamp.as_millis(),
+            unix_ms: b.unix_ms,
             extended: b.extended,
             refused: b
                 .refused
@@ -143,6 +144,7 @@ impl TryFrom<&v1::BatchOutcome> for BatchOutcome {
                 .unwrap_or_default(),
             sequence: UpdateSeq(b.sequence),
             stamp: ClusterTime::from_millis(b.stamp_ms),
+            unix_ms: b.unix_ms,
             extended: b.extended,
             refused: refused.collect::<Result<_, _>>()?,
         })

@@ -405,6 +405,7 @@ impl Machine {
         grants::grant_requested(&mut self.range_allocator(), epoch, &batch.requests, out);
 
         let outcome = BatchOutcome {
+            unix_ms: self.cluster.unix_ms,
             sequence: batch.sequence,
             unseen: old_promises::unseen(&self.cluster, &self.pools),
             stamp: self.cluster.time,

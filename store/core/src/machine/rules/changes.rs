@@ -178,6 +178,7 @@ fn push_change(
             kind,
             record,
             frontend,
+            unix_secs: activity.update_unix_secs,
         });
     }
 }

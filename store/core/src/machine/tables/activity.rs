@@ -14,6 +14,8 @@ pub(crate) struct Activity {
     pub(crate) changes: Option<Vec<Change>>,
     /// The leases that the entry promises in response to a Request, if there are hooks.
     pub(crate) requested: Option<BTreeSet<Prefix>>,
+    /// The time of the frontend's update that is being applied, or else 0.
+    pub(crate) update_unix_secs: u32,
     /// Active pool leases for which the history shows a fixed lease instead.
     pub(crate) overlaid: BTreeSet<Prefix>,
 }

@@ -48,6 +48,7 @@ impl Samples {
     }
 }
 
+/// Maximum number of audit records of queries, and of the others.
 pub(crate) const RECORDS_MAX: usize = 100_000;
 
 /// Maximum total size of the records' previous hosts: about two million with a name, an identifier and an address.
@@ -70,13 +71,32 @@ impl AuditLog {
                 .max(number_min.unwrap_or(0));
 
             self.insert(existing.unwrap_or(next), record.clone());
-            drop_oldest_above(self, RECORDS_MAX);
         }
 
+        if self.len() > RECORDS_MAX {
+            self.drop_oldest();
+        }
         if records.iter().any(|new| !new.previous_hosts.is_empty()) {
             self.drop_oldest_hosts();
         }
         Outcome::Recorded
+    }
+
+    /// Limits queries and other records separately, so that a viewer cannot push a change out of the log.
+    fn drop_oldest(&mut self) {
+        let mut counts = [0; 2];
+        let mut excess = Vec::new();
+        for (number, record) in self.iter().rev() {
+            let count = &mut counts[usize::from(record.is_query)];
+            *count += 1;
+            if *count > RECORDS_MAX {
+                excess.push(*number);
+            }
+        }
+
+        for number in excess {
+            self.remove(&number);
+        }
     }
 
     /// Drops the previous hosts that exceed the limit. Their records stay.
@@ -105,5 +125,29 @@ fn drop_oldest_above<V>(records: &mut Records<u64, V>, limit: usize) {
         && let Some(oldest) = records.keys().next().copied()
     {
         records.remove(&oldest);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn queries_push_no_change_out_of_the_audit_log() {
+        let mut log = AuditLog::default();
+        log.record(&[AuditRecord::default()], None);
+
+        let query = |id| AuditRecord {
+            id,
+            is_query: true,
+            ..AuditRecord::default()
+        };
+        for number in 2..=RECORDS_MAX as u64 + 1 {
+            log.insert(number, query(number));
+        }
+        log.record(&[query(1)], None);
+
+        assert_eq!(log.len(), RECORDS_MAX + 1);
+        assert_eq!(Vec::from_iter(log.keys().take(2)), [&1, &3]);
     }
 }

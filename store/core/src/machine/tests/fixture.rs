@@ -330,6 +330,7 @@ impl Fixture {
     pub(super) fn update(&self, kind: UpdateKind, prefix: Prefix, client: u8) -> LeaseUpdate {
         let network = self.machine.network().unwrap();
         LeaseUpdate {
+            unix_secs: 0,
             requested: false,
             kind,
             prefix,

@@ -172,6 +172,7 @@ fn command(machine: &Machine, step: &Step) -> Vec<Command> {
                 .geometry
                 .prefix_at((*slot).min(pool.geometry.last_slot()));
             let update = LeaseUpdate {
+                unix_secs: 0,
                 requested: false,
                 kind: *kind,
                 prefix,

@@ -332,6 +332,7 @@ fn update(
     now: ClusterTime,
 ) -> LeaseUpdate {
     LeaseUpdate {
+        unix_secs: 0,
         requested: false,
         kind,
         prefix,

@@ -346,6 +346,7 @@ impl World {
     pub(super) fn promise(&self, n: u8) -> LeaseUpdate {
         let now = self.machine.time();
         LeaseUpdate {
+            unix_secs: 0,
             requested: false,
             kind: UpdateKind::Promise,
             prefix: Self::address(n),

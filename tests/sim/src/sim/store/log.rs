@@ -3,7 +3,7 @@
 //! A committed entry never changes. Entries use the real encoding, and each node decodes them itself.
 
 use super::Pending;
-use crate::sim::clock::ms;
+use crate::sim::clock::{START_UNIX_MS, ms};
 use crate::sim::world::{Event, World, trace};
 use leasehold_proto::time::ClusterTime;
 use leasehold_proto::types::LogIndex;
@@ -22,6 +22,7 @@ impl World {
     /// An entry in the format that the leader writes now.
     pub(super) fn new_entry(&self, stamp: ClusterTime, commands: Vec<Command>) -> CommandBatch {
         let mut batch = CommandBatch::new(stamp, commands);
+        batch.unix_ms = START_UNIX_MS + self.now / ms(1);
         if self.now < self.plan.upgrade_at {
             batch.format = self.plan.old_format;
         }

@@ -579,6 +579,7 @@ fn reverted_frontend_does_not_reassign_a_forgotten_lease() {
         let clients = bound_clients(&mut future, 1);
         let lease = future.lease(clients[0].lease().unwrap()).unwrap();
         let update = LeaseUpdate {
+            unix_secs: 0,
             requested: false,
             kind: UpdateKind::Promise,
             prefix: lease.prefix,

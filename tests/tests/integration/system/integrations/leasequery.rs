@@ -1,6 +1,6 @@
 //! Leasequery with scapy as the requestor, and Active Leasequery across failovers.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{Read as _, Write as _};
 use std::net::{Ipv6Addr, TcpStream};
 use std::time::{Duration, Instant};
@@ -13,7 +13,7 @@ use leasehold_tests::netns::{Lab, Node, Side, in_lab, wait_until};
 use super::clients::Clients;
 use super::{TIMEOUT, cluster, expand_lab_dir, file};
 
-fn leasequery_config(extra: &str) -> ExtraConfig {
+pub(super) fn leasequery_config(extra: &str) -> ExtraConfig {
     let frontend = format!("[leasequery]\nallow = [\"2001:db8:1::9\"]\nbulk = true\n{extra}");
     ExtraConfig {
         frontend,
@@ -268,6 +268,25 @@ impl Requestor {
         }
         Ok(())
     }
+}
+
+/// The addresses and prefixes that a bulk leasequery by link-address returns.
+pub(super) fn leases_on_link(lab: &Lab, link_address: Ipv6Addr) -> Result<BTreeSet<Ipv6Addr>> {
+    const BY_LINK_ADDRESS: u8 = 4;
+    let query = [&[BY_LINK_ADDRESS][..], &link_address.octets()].concat();
+    let message = new_query(kind::LEASEQUERY).option(code::LQ_QUERY, query);
+
+    let mut stream = send_over_tcp(lab, Side::A, &message, 1)?;
+    let mut requestor = Requestor::default();
+    requestor.read(&mut stream)?;
+    stream.set_read_timeout(Some(Duration::from_secs(3)))?;
+    while requestor.read(&mut stream).is_ok() {}
+
+    Ok(requestor
+        .received
+        .into_keys()
+        .map(|(lease, _)| lease)
+        .collect())
 }
 
 // Covers LQ-13, LQ-14.

@@ -1,5 +1,6 @@
 //! DNS updates, leasequery and route export during failures. `make bench-integrations` prints the measurements.
 
+mod bngs;
 mod clients;
 mod dns_server;
 mod dual_stack;

@@ -193,7 +193,7 @@ pub(super) fn unextended(terms: LeaseTerms) -> LeaseEntry {
     }
 }
 
-/// The entry for a lease whose pool was removed: not extended, with a preferred lifetime of zero (PD-14).
+/// The entry for a lease whose pool was removed or is being emptied: not extended, with a preferred lifetime of zero (PD-14).
 pub(super) fn orphaned(terms: LeaseTerms) -> LeaseEntry {
     LeaseEntry {
         preferred: Lifetime::ZERO,

@@ -262,7 +262,11 @@ impl<'a, 'm> Context<'a, 'm> {
 
     /// Whether an address is inappropriate for this link. A delegated prefix never is, even with length 128.
     pub(super) fn is_off_link(&self, kind: IaKind, prefix: Prefix) -> bool {
-        kind == IaKind::Na && self.link.is_off_link(prefix)
+        kind == IaKind::Na
+            && match self.pools.segment {
+                Some(segment) => !segment.contains(prefix),
+                None => self.link.is_off_link(prefix),
+            }
     }
 
     /// Whether a pool is restricted to classes that this client is not in, or its lookup named another. A client with a

@@ -69,8 +69,10 @@ pub(super) fn classify(
     }
 
     // An off-link address is useless here, whatever its origin (SV-332). A disconnected frontend cannot be sure,
-    // because the link may have gained a prefix.
-    if cx.is_off_link(ia.kind, prefix) && leases.session().is_replay_complete() {
+    // because the link may have gained a prefix, unless it knows the address to be another relay's.
+    if cx.is_off_link(ia.kind, prefix)
+        && (leases.session().is_replay_complete() || !cx.link.is_off_link(prefix))
+    {
         return ListedLease::NotTheirs;
     }
 
@@ -119,7 +121,9 @@ pub(super) fn classify(
 
     match leases.records().binding_and_state(prefix) {
         Some((binding, LeaseState::Active))
-            if is_listed_by_owner(cx, binding, prefix) && IaRef::of(binding) != cx.ia_ref(ia) =>
+            if binding.link == cx.link.id
+                && is_listed_by_owner(cx, binding, prefix)
+                && IaRef::of(binding) != cx.ia_ref(ia) =>
         {
             ListedLease::OtherIa
         }

@@ -19,6 +19,7 @@ mod rebind;
 mod register;
 mod release;
 mod renew;
+mod renumbering;
 mod request;
 mod solicit;
 

@@ -9,8 +9,8 @@
 
 use super::context::Context;
 use super::plan::{Body, Plan};
-use crate::codec::Discard;
 use crate::codec::wire::msg;
+use crate::codec::{Discard, IaKind};
 use crate::engine::leases::{Leases, NoRegistration, RegistrationOutcome};
 use leasehold_proto::time::Lifetime;
 use leasehold_proto::types::Prefix;
@@ -62,10 +62,7 @@ pub(super) fn answer(cx: &Context<'_, '_>, leases: &mut Leases) -> Result<Plan, 
 fn is_on_link_or_delegated(cx: &Context<'_, '_>, leases: &Leases, bits: u128) -> bool {
     let address = Prefix::address(bits);
 
-    cx.link
-        .prefixes
-        .iter()
-        .any(|on_link| on_link.contains(address))
+    !cx.link.prefixes.is_empty() && !cx.is_off_link(IaKind::Na, address)
         || cx
             .host
             .is_some_and(|host| host.fixed.iter().any(|fixed| fixed.contains(address)))

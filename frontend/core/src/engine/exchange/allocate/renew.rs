@@ -9,14 +9,14 @@
 
 use super::assignment::{
     Hints, adopt, await_decision, count_unusable, create, extend_held, extended, held, is_held,
-    known_leases, omit, refuse,
+    known_leases, omit, orphaned, refuse,
 };
 use super::context::{Context, defer_first_copy};
 use super::fixed::{self, AssignMode};
 use super::listed::{ListedLease, classify, extend_recorded};
 use super::outcome::{Outcome, Wait};
 use super::plan::{IaAnswer, IaOutcome, LeaseEntry, Plan, Status};
-use super::previous;
+use super::{previous, renumbering};
 use crate::codec::{Discard, Ia, MessageKind};
 use crate::engine::exchange::admit::line;
 use crate::engine::exchange::message::{
@@ -221,7 +221,7 @@ fn extend_ia(
         known = known_leases(leases, ia_ref);
     }
 
-    if let Some(answer) = move_between_classes(cx, leases, effects, ia, &known, &listed) {
+    if let Some(answer) = move_between_pools(cx, leases, effects, ia, &known, &listed) {
         return answer;
     }
 
@@ -384,8 +384,12 @@ impl Renewal<'_, '_> {
             policy,
         } = self;
 
+        // A client that comes back from elsewhere uses none of these. If both partners gave it one, it would keep both.
+        let is_returning = listed.iter().any(|prefix| cx.is_off_link(ia.kind, *prefix));
         for prefix in held(cx, known).filter(|prefix| !listed.contains(prefix)) {
-            extend_held(cx, leases, effects, ia_ref, prefix, answer);
+            if extend_held(cx, leases, effects, ia_ref, prefix, answer) && is_returning {
+                break;
+            }
         }
 
         let may_regain = policy.when_unknown == WhenUnknown::Create && unclaimed.is_empty();
@@ -431,15 +435,16 @@ fn withdraw_unclaimed(answer: &mut IaAnswer, unclaimed: &[Prefix], not_found: No
     }
 }
 
-/// Moves a client out of a pool whose classes it has left (SV-157), for example from quarantine into service. This
-/// happens when its message, its relay data or the configuration changes.
+/// Moves a client out of a pool that is being emptied, or whose classes it has left (SV-157), for example from
+/// quarantine into service.
 ///
-/// The client gets a lease from an open pool, reusing any that it already has, and its old lease with zero lifetimes.
-/// The old lease is not ended here, because the Reply may be lost; the next renewal shows which one is in use (R9).
+/// The client gets a lease from an open pool, reusing any that it already has. Its old lease is deprecated in the first
+/// case, and gets zero lifetimes in the second. It is not ended here, because the Reply may be lost; the next renewal
+/// shows which one is in use (R9).
 ///
-/// Returns `None` if the client has left no class or no replacement is available. It then keeps its lease until the
-/// next renewal, because a class change must not leave it without one.
-fn move_between_classes(
+/// Returns `None` if the client need not move or no replacement is available. It then keeps its lease until the next
+/// renewal, because a move must not leave it without one.
+fn move_between_pools(
     cx: &Context<'_, '_>,
     leases: &mut Leases,
     effects: &mut ReplyEffects,
@@ -456,7 +461,10 @@ fn move_between_classes(
                 && !cx.is_off_link(lease.kind, lease.prefix)
     };
     let is_disallowed = |lease: &&KnownLease| {
-        cx.is_excluded_from(lease.pool)
+        let must_move = cx.is_excluded_from(lease.pool)
+            || renumbering::is_due(cx, leases, lease)
+            || renumbering::is_replaced(cx, lease, known, listed);
+        must_move
             && is_in_use(lease)
             && leases.own_network().pool_contains(lease.pool, lease.prefix)
     };
@@ -491,9 +499,15 @@ fn move_between_classes(
         leases.release_unused(cx.now, ia_ref, listed);
     }
 
-    for prefix in disallowed {
-        if listed.contains(&prefix) {
-            answer.withdraw(prefix);
+    for lease in known {
+        if !disallowed.contains(&lease.prefix) || !listed.contains(&lease.prefix) {
+            continue;
+        }
+
+        if cx.is_excluded_from(lease.pool) {
+            answer.withdraw(lease.prefix);
+        } else if let Some(remaining) = leases.remaining(cx.now, ia_ref, lease.prefix) {
+            answer.entries.push(orphaned(remaining));
         }
     }
 

@@ -12,7 +12,7 @@ use super::context::{Context, defer_first_copy};
 use super::fixed::{self, AssignMode};
 use super::outcome::{Outcome, Wait};
 use super::plan::{IaAnswer, LeaseEntry, Plan, Status};
-use super::previous;
+use super::{previous, renumbering};
 use crate::codec::{Ia, IaKind, MessageKind};
 use crate::engine::exchange::message::{Prefixes, length_hint, listed_prefixes};
 use crate::engine::leases::{KnownLease, LeaseTerms, Leases, NoLease, ReplyEffects};
@@ -161,7 +161,7 @@ pub(super) struct IaLeases {
     /// Leases to be replaced: their pool was removed (PD-14), or a host has registered their address (SV-381).
     pub(super) orphaned: Prefixes,
     /// Leases from pools closed to the client, because it left their classes (SV-157) or does not request Prefix
-    /// Exclude (PD-08). They are kept until a replacement is available.
+    /// Exclude (PD-08), and leases that are due to be renumbered. They are kept until a replacement is available.
     pub(super) disallowed: Prefixes,
     /// An ended or free lease that the client gets back if possible (SV-363).
     pub(super) previous: Option<Prefix>,
@@ -182,7 +182,7 @@ impl IaLeases {
             let list =
                 if is_registered || !leases.own_network().pool_contains(lease.pool, lease.prefix) {
                     &mut existing.orphaned
-                } else if cx.pools.is_closed(lease.pool) {
+                } else if cx.pools.is_closed(lease.pool) || renumbering::is_due(cx, leases, lease) {
                     &mut existing.disallowed
                 } else {
                     &mut existing.kept

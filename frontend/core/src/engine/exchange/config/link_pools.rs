@@ -3,11 +3,12 @@
 //! Pools with an excluded prefix serve only clients that request the Prefix Exclude option (PD-08).
 
 use super::class_index::Audience;
+use crate::codec::RelayChain;
 use leasehold_model::host::Host;
 use leasehold_model::network::auto::configured_name;
 use leasehold_model::network::{Link, Network};
 use leasehold_model::pool::Pool;
-use leasehold_proto::types::{IaKind, PoolId};
+use leasehold_proto::types::{IaKind, PoolId, Prefix};
 use smallvec::SmallVec;
 
 #[derive(Debug, Clone)]
@@ -16,6 +17,8 @@ struct Entry {
     /// As in the network file.
     name: Box<str>,
     kind: IaKind,
+    /// Its first address or prefix.
+    first: Prefix,
     /// Prefix length of the leases of this pool.
     length: u8,
     audience: Audience,
@@ -44,6 +47,7 @@ impl LinkPools {
             id: pool.id,
             name: configured_name(&pool.name).into(),
             kind: pool.kind,
+            first: pool.geometry.prefix_at(0),
             length: pool.geometry.length_bits(),
             audience,
             excludes,
@@ -68,6 +72,7 @@ impl LinkPools {
             classes,
             with_excluding: self.has_excluding && supports_exclude(),
             named: [None; 2],
+            segment: None,
         }
     }
 }
@@ -81,9 +86,18 @@ pub(crate) struct OpenPools<'a> {
     with_excluding: bool,
     /// The only address pool and the only prefix pool for the client, regardless of classes.
     named: [Option<&'a str>; 2],
+    /// See [`Link::segment_of`].
+    pub(crate) segment: Option<Prefix>,
 }
 
 impl<'a> OpenPools<'a> {
+    /// Restricts the client to the address pools of its relay, if the link has `prefix_per_relay`.
+    #[inline]
+    pub(crate) fn behind(mut self, relay: Option<&RelayChain<'_>>, link: &Link) -> Self {
+        self.segment = link.segment_of(|| Some(relay?.link_level()?.header.link_address.to_bits()));
+        self
+    }
+
     /// Restricts the client to the pools that its lookup named.
     #[inline]
     pub(crate) fn restricted_by(
@@ -122,7 +136,12 @@ impl<'a> OpenPools<'a> {
             Some(name) => *name == *entry.name,
             None => entry.audience.includes(self.classes),
         };
-        is_for_client && (self.with_excluding || !entry.excludes)
+        let is_on_link = entry.kind == IaKind::Pd
+            || self
+                .segment
+                .is_none_or(|segment| segment.contains(entry.first));
+
+        is_for_client && is_on_link && (self.with_excluding || !entry.excludes)
     }
 
     /// Whether the pool belongs to this server but is closed to the client, so that its lease should be replaced.
@@ -213,6 +232,7 @@ mod tests {
         let entry = |id, length, audience| Entry {
             id: PoolId(id),
             name: Box::default(),
+            first: Prefix::address(0),
             kind: if length == 128 {
                 IaKind::Na
             } else {

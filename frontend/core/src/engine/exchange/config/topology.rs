@@ -38,6 +38,8 @@ pub(crate) struct Topology {
     pub(crate) options: ScopedOptions,
     /// Whether a pool has a `cache_threshold`.
     pub(crate) has_caches: bool,
+    /// Whether a pool has `empty_by`.
+    pub(crate) has_renumbering: bool,
     no_pools: LinkPools,
 }
 
@@ -70,6 +72,10 @@ impl Topology {
         Self {
             classes: ClassIndex::new(&network),
             has_caches: network.pools.iter().any(|pool| pool.cache_permille > 0),
+            has_renumbering: network
+                .pools
+                .iter()
+                .any(|pool| pool.empty_by_unix_ms.is_some()),
             audiences,
             pool_audiences,
             network,

@@ -528,6 +528,7 @@ impl<'e> Handler<'e> {
                 .topology
                 .pools(at.link, at.server)
                 .open_to(&profile.classes, || message.oro.contains(opt::PD_EXCLUDE))
+                .behind(relay, link)
                 .restricted_by(profile.host.as_deref(), at.topology.network(), link),
             lifetimes: lifetimes_of(at.topology.network(), profile),
             host: profile.host.as_deref(),
@@ -567,21 +568,22 @@ impl<'e> Handler<'e> {
 #[cold]
 fn may_be_served_elsewhere(at: LinkAndServer<'_>, inbound: Inbound<'_, '_>) -> bool {
     let Inbound {
-        sender: Sender { message, .. },
+        sender: Sender { message, relay, .. },
         profile,
         ..
     } = inbound;
 
     let topology = at.topology;
+    let link = topology.link(at.link);
     let servers = (0..topology.relationships_on(at.link))
         .filter_map(|n| topology.relationship_on(at.link, n));
     let has_pools = |server| {
         let pools = topology.pools(at.link, server);
         let open = pools.open_to(&profile.classes, || message.oro.contains(opt::PD_EXCLUDE));
-        let open = open.restricted_by(
+        let open = open.behind(relay, link).restricted_by(
             profile.host.as_deref(),
             topology.network(),
-            topology.link(at.link),
+            link,
         );
         message
             .ias

@@ -2,7 +2,7 @@
 
 use super::Handler;
 use super::trigger::{Disposition, Trigger};
-use crate::codec::wire::status;
+use crate::codec::wire::{msg, status};
 use crate::codec::{ClientMessage, Discard, IaKind, MessageKind, decode_relays};
 use crate::engine::exchange::admit::classes::Classes;
 use crate::engine::exchange::allocate::context::Context;
@@ -201,7 +201,7 @@ impl<'e> Handler<'e> {
             return;
         }
 
-        let partly_served = plan.ias.iter().any(IaAnswer::has_live);
+        let mut partly_served = plan.ias.iter().any(IaAnswer::has_live);
         let mut first = None;
         let mut lacks_address = false;
         let mut lacks_prefix = false;
@@ -227,6 +227,18 @@ impl<'e> Handler<'e> {
 
             lacks_address |= ia.kind == IaKind::Na;
             lacks_prefix |= ia.kind == IaKind::Pd;
+        }
+
+        // A client that had received the first offer would have sent a Request. Its Request removes the record.
+        if first.is_none()
+            && cx.is_retransmission
+            && plan.message_type == msg::ADVERTISE
+            && partly_served
+        {
+            first = Some(Reason::OfferNotTaken);
+            partly_served = false;
+            lacks_address = cx.message.ias_of(IaKind::Na).next().is_some();
+            lacks_prefix = cx.message.ias_of(IaKind::Pd).next().is_some();
         }
 
         let origin = origin_of(cx.sender());

@@ -74,6 +74,7 @@ pub(super) fn commit_batches(
         let sequence = batch.sequence;
         let stamp = fx.cluster_now();
         events.push(StoreEvent::Batch(BatchOutcome {
+            unix_ms: 0,
             sequence,
             unseen: Default::default(),
             stamp,

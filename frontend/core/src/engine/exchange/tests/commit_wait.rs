@@ -46,6 +46,7 @@ fn commit_batches(fx: &mut Fixture, refusal: Option<UpdateRefusal>) -> Vec<Respo
         let sequence = batch.sequence;
         let stamp = fx.cluster_now();
         fx.event(StoreEvent::Batch(BatchOutcome {
+            unix_ms: 0,
             sequence,
             unseen: Default::default(),
             stamp,

@@ -350,6 +350,7 @@ fn clocks_and_indexes_near_maximum_do_not_wrap() {
                     continue;
                 };
                 let outcome = BatchOutcome {
+                    unix_ms: 0,
                     sequence: batch.sequence,
                     unseen: Default::default(),
                     stamp: ClusterTime::from_millis(u64::MAX - 2),

@@ -390,6 +390,7 @@ impl Fixture {
             for message in batches {
                 if let ToStore::Batch(batch) = message {
                     answers.extend(self.event(StoreEvent::Batch(BatchOutcome {
+                        unix_ms: self.unix_ms(),
                         sequence: batch.sequence,
                         unseen: Default::default(),
                         stamp: self.cluster_now(),
@@ -400,6 +401,11 @@ impl Fixture {
             }
         }
         answers
+    }
+
+    /// The time on the leader's wall clock.
+    pub(super) fn unix_ms(&self) -> u64 {
+        1_800_000_000_000 + self.cluster_now().as_millis()
     }
 
     pub(super) fn cluster_now(&self) -> ClusterTime {

@@ -94,6 +94,7 @@ fn round(fx: &mut Fixture, parts: &mut Vec<Handover>) -> Vec<Response> {
         let sequence = batch.sequence;
         let stamp = fx.cluster_now();
         answers.extend(fx.event(StoreEvent::Batch(BatchOutcome {
+            unix_ms: 0,
             sequence,
             unseen: Default::default(),
             stamp,

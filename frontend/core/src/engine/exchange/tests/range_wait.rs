@@ -234,6 +234,7 @@ fn held_renewal_is_retried_after_reconnect() {
         sequence,
         unseen: Default::default(),
         stamp,
+        unix_ms: 0,
         extended: true,
         refused: Vec::new(),
     };

@@ -59,6 +59,7 @@ fn commit_once(fx: &mut Fixture) {
     for message in std::mem::take(&mut fx.to_store) {
         if let ToStore::Batch(batch) = message {
             fx.event(StoreEvent::Batch(BatchOutcome {
+                unix_ms: 0,
                 sequence: batch.sequence,
                 unseen: Default::default(),
                 stamp: fx.cluster_now(),

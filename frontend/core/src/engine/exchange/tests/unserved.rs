@@ -88,3 +88,24 @@ fn a_leader_that_has_not_asked_gets_no_report() {
     fx.engine.connected(fx.now);
     assert_eq!(report(&mut fx), None);
 }
+
+#[test]
+fn a_client_that_never_gets_its_offers_is_found_until_it_sends_a_request() {
+    let reasons = |fx: &mut Fixture| {
+        start_search(fx, "lan");
+        let found = report(fx).expect("a report").clients;
+        Vec::from_iter(found.iter().map(v1::UnservedClient::reason))
+    };
+    let mut fx = Fixture::new();
+
+    fx.send(Msg::solicit().na(1, &[])).expect("an Advertise");
+    assert_eq!(reasons(&mut fx), []);
+
+    fx.wait(1000);
+    fx.send(Msg::solicit().elapsed_ms(1000).na(1, &[]))
+        .expect("an Advertise");
+    assert_eq!(reasons(&mut fx), [v1::UnservedReason::OfferNotTaken]);
+
+    fx.send(Msg::request().na(1, &[])).expect("a Reply");
+    assert_eq!(reasons(&mut fx), []);
+}

@@ -219,6 +219,7 @@ impl Adoptions {
         let acked_until = ClusterTime::ZERO;
         let promise = session.bounded_promise(now, pool, acked_until, lifetimes)?;
         Some(LeaseUpdate {
+            unix_secs: 0,
             // Set only for a promise that answers a Request.
             requested: false,
             kind: UpdateKind::Adopt,

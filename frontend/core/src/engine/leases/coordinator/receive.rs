@@ -75,6 +75,9 @@ impl Leases {
         message: FromStore,
         notifications: &mut Vec<Notification>,
     ) {
+        // A partner's inquiry can make this frontend assign a lease.
+        self.table.dirty_mut().unix_secs = self.session.unix_secs(now);
+
         match message {
             FromStore::Welcome(welcome) => self.handle_welcome(now, &welcome, notifications),
             FromStore::Refused(refused) => {

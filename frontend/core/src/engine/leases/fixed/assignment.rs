@@ -359,6 +359,7 @@ pub(super) fn fixed_update(
     prefix: Prefix,
 ) -> Option<LeaseUpdate> {
     Some(LeaseUpdate {
+        unix_secs: session.unix_secs(now),
         requested: false,
         kind,
         prefix,

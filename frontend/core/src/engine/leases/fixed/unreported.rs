@@ -70,6 +70,9 @@ impl UpdateQueue {
                 // A promise to another DUID or IAID of the host stays valid if this one releases the lease.
                 let is_same = earlier.binding == update.binding;
                 update.requested |= is_same && earlier.requested;
+                if is_same {
+                    update.unix_secs = earlier.unix_secs;
+                }
                 update.ack_until = update.ack_until.max(if is_same {
                     earlier.ack_until
                 } else {

@@ -258,6 +258,7 @@ impl Record {
         with_extra: bool,
     ) -> LeaseUpdate {
         LeaseUpdate {
+            unix_secs: 0,
             requested: false,
             kind,
             prefix: self.prefix(),

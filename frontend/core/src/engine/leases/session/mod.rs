@@ -276,6 +276,17 @@ impl Session {
         self.time.now_at_most(now, &self.timing)
     }
 
+    /// The time on the leader's wall clock, if it is known.
+    pub(crate) fn unix_ms(&self, now: LocalTime) -> Option<u64> {
+        self.time.unix_ms(now)
+    }
+
+    /// See [`leasehold_proto::lease::LeaseUpdate::unix_secs`].
+    pub(in crate::engine::leases) fn unix_secs(&self, now: LocalTime) -> u32 {
+        let unix_ms = self.unix_ms(now).unwrap_or(0);
+        u32::try_from(unix_ms / 1000).unwrap_or(0)
+    }
+
     pub(crate) fn timing(&self) -> Timing {
         self.timing
     }

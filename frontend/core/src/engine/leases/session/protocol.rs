@@ -248,6 +248,7 @@ impl Session {
         if self.batches.proves_time(outcome.sequence) {
             self.time
                 .tighten_bound(outcome.stamp, first_sent, now, &self.timing);
+            self.time.set_wall_clock(outcome.unix_ms, first_sent, now);
             if outcome.extended {
                 self.time.record_extension(autonomy_start(first_sent, now));
             }

@@ -18,11 +18,16 @@ use std::time::Duration;
 /// A longer pause ends the bound and the deadline until the store responds. It may be a return to a snapshot.
 pub const PAUSE_MAX: Duration = Duration::from_secs(120);
 
+/// A response that took longer tells too little about the leader's wall clock.
+const WALL_CLOCK_DELAY_MAX: Duration = Duration::from_secs(1);
+
 /// The session's time bounds, and the deadlines that the Replies being computed depend on.
 #[derive(Debug, Clone, Copy)]
 pub(in crate::engine::leases) struct SessionTime {
     /// The store timestamp and first-send time that give the tightest bound on cluster time.
     proof: Option<(ClusterTime, LocalTime)>,
+    /// The leader's wall clock showed at most this Unix time, in milliseconds, at this local time.
+    wall_clock: Option<(u64, LocalTime)>,
     /// The bound is not used before this time, unless the store responds.
     suspended_until: LocalTime,
     extended_from: Option<LocalTime>,
@@ -34,6 +39,7 @@ impl Default for SessionTime {
     fn default() -> Self {
         Self {
             proof: None,
+            wall_clock: None,
             suspended_until: LocalTime::ZERO,
             extended_from: None,
             batch_started: None,
@@ -66,6 +72,22 @@ impl SessionTime {
         }
     }
 
+    /// The time on the leader's wall clock. Unlike cluster time, it continues through an outage of the store. No promise
+    /// may depend on it.
+    pub(super) fn unix_ms(&self, now: LocalTime) -> Option<u64> {
+        let (unix_ms, at) = self.wall_clock?;
+        let elapsed_ms = u64::try_from(now.saturating_since(at).as_millis()).ok()?;
+        unix_ms.checked_add(elapsed_ms)
+    }
+
+    /// Takes the wall-clock time from the response to a batch.
+    pub(super) fn set_wall_clock(&mut self, unix_ms: u64, first_sent: LocalTime, now: LocalTime) {
+        let is_prompt = now.saturating_since(first_sent) <= WALL_CLOCK_DELAY_MAX;
+        if unix_ms != 0 && (is_prompt || self.wall_clock.is_none()) {
+            self.wall_clock = Some((unix_ms, first_sent));
+        }
+    }
+
     /// Records that the store extended the session in response to a batch first sent at `first_sent`.
     pub(super) fn record_extension(&mut self, first_sent: LocalTime) {
         self.extended_from = Some(
@@ -83,6 +105,7 @@ impl SessionTime {
     ) {
         self.batch_started = None;
         self.suspended_until = self.suspended_until.max(suspended_until);
+        self.wall_clock = None;
 
         if pause > PAUSE_MAX {
             self.proof = None;

@@ -321,6 +321,7 @@ impl Fixture {
             refusal: *refusal,
         });
         StoreEvent::Batch(BatchOutcome {
+            unix_ms: 0,
             sequence,
             unseen: Default::default(),
             stamp: self.cluster(),

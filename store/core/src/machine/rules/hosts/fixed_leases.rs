@@ -32,6 +32,7 @@ pub(crate) fn apply_fixed(
     out: &mut Applied,
 ) {
     for update in updates {
+        writer.activity.update_unix_secs = update.unix_secs;
         let Some(old) = writer.reservations.get(&update.prefix) else {
             continue;
         };
@@ -90,6 +91,8 @@ pub(crate) fn apply_fixed(
             writer.reservations.put_silently(new)
         }
     }
+
+    writer.activity.update_unix_secs = 0;
 }
 
 /// Whether a new binding ends the previous one's assignment. A machine may use several bindings side by side.

@@ -28,6 +28,7 @@ pub(crate) fn apply_updates(
 ) -> Vec<UpdateOutcome> {
     let mut refused = Vec::new();
     for update in &batch.updates {
+        writer.activity.update_unix_secs = update.unix_secs;
         match apply_update(writer, epoch, update, out) {
             Ok(()) => {
                 writer.activity.counters.updates += 1;
@@ -42,6 +43,8 @@ pub(crate) fn apply_updates(
             }
         }
     }
+
+    writer.activity.update_unix_secs = 0;
     refused
 }
 
