@@ -313,3 +313,47 @@ fn a_router_that_reboots_with_two_leases_from_a_partition_keeps_one() {
     let is_active = |prefix: &&Prefix| pair.state(**prefix) == Some(LeaseState::Active);
     assert_eq!(prefixes.iter().filter(is_active).count(), 1);
 }
+
+#[test]
+fn a_release_ends_a_newly_reserved_lease_that_both_partners_have_renewed() {
+    for (renewals, stall_secs) in
+        (0..3).flat_map(|renewals| [0, 3, 7, 9].map(|stall| (renewals, stall)))
+    {
+        let mut pair = Pair::serving(network(256, 0), &BOTH);
+        let mut client = Client::new(1);
+        client.relays.push(Relay::new(1, "p1"));
+        let address = boot(&mut pair, &mut client);
+        let key = v1::Host {
+            duid: client.duid.clone(),
+            ..Default::default()
+        };
+        put(&mut pair, "pc", address, key);
+
+        for _ in 0..renewals {
+            assert_renews(&mut pair, &mut client);
+            pair.advance(secs(1));
+        }
+
+        // The standby answers too if it sees no effect of the message for two seconds.
+        pair.stall_commits(secs(stall_secs));
+        assert_renews(&mut pair, &mut client);
+        pair.advance(secs(8));
+        client
+            .exchange(&mut pair, msg::RELEASE, TIMEOUT)
+            .expect("a Reply");
+        pair.advance(secs(10));
+
+        let mut reservations = pair.machine.reservations_at(address);
+        let fixed = reservations.find_map(|it| pair.machine.fixed_lease(it));
+        assert_eq!(
+            fixed.map(|lease| lease.state),
+            Some(LeaseState::Released),
+            "{renewals} renewals, then a stall of {stall_secs} s"
+        );
+        assert_ne!(
+            pair.state(address),
+            Some(LeaseState::Active),
+            "{renewals} renewals, then a stall of {stall_secs} s"
+        );
+    }
+}
