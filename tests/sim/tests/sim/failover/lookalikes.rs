@@ -8,7 +8,7 @@ use leasehold_proto::lease::LeaseState;
 use leasehold_proto::types::Prefix;
 use leasehold_proto::v1;
 use leasehold_sim::pair::{Client, Pair, Relay, network};
-use leasehold_store_core::machine::Command;
+use leasehold_store_core::machine::{Command, RestoreOptions};
 
 fn site_with_lookup(lookup: &str) -> Pair {
     let mut network = network(0, 256);
@@ -236,6 +236,22 @@ fn a_reservation_moves_to_a_port_with_the_same_name() {
     boot(&mut pair, &mut next);
     pair.advance(secs(5));
     assert_eq!(boot(&mut pair, &mut next), reserved(1));
+}
+
+#[test]
+fn a_restore_does_not_return_a_moving_reservation_to_the_port_with_the_same_name() {
+    let mut pair = site();
+    let mut former = behind(1, &[1]);
+    reserve(&mut pair, 1, port(1, "p1"));
+    assert_eq!(boot(&mut pair, &mut former), reserved(1));
+    pair.advance(secs(1));
+
+    reserve(&mut pair, 1, port(2, "p1"));
+    pair.restore(pair.backup(), RestoreOptions::default());
+    pair.advance(secs(20));
+
+    let reply = former.exchange(&mut pair, msg::RENEW, TIMEOUT).unwrap();
+    assert!(reply.leases.contains(&(reserved(1), 0)), "{reply:?}");
 }
 
 #[test]

@@ -236,7 +236,7 @@ impl HostMerge<'_> {
         let lease = old
             .lease
             .as_deref()
-            .map(|lease| self.fixed_lease(&record, lease));
+            .map(|lease| self.fixed_lease(&record, lease, old.since));
         let shared = &mut record.shared;
         let is_current = shared.confirmation.is_confirmed()
             && shared
@@ -264,8 +264,8 @@ impl HostMerge<'_> {
             || writer.reservations.overlapping(prefix).any(is_served)
     }
 
-    /// A handed-over fixed lease with this cluster's link id and times.
-    fn fixed_lease(&self, record: &ReservationRecord, old: &Lease) -> Lease {
+    /// A handed-over fixed lease with this cluster's link id and times. `old_since` is that of its reservation.
+    fn fixed_lease(&self, record: &ReservationRecord, old: &Lease, old_since: LogIndex) -> Lease {
         let now = self.writer.cluster.time;
         let is_roaming = record.link == ANY_LINK && record.shared.host.is_some();
         let link = if is_roaming {
@@ -278,6 +278,15 @@ impl HostMerge<'_> {
             .lease
             .as_ref()
             .filter(|kept| kept.binding.duid == old.binding.duid && kept.state == old.state);
+
+        // The lease of a former host must not show which line the present host stands for.
+        let is_earlier =
+            old.created < old_since && self.writer.cluster.format.compares_all_evidence();
+        let created = if is_earlier {
+            LogIndex(0)
+        } else {
+            record.shared.since
+        };
 
         Lease {
             prefix: record.shared.prefix,
@@ -294,7 +303,7 @@ impl HostMerge<'_> {
             epoch: Epoch::NONE,
             version: self.writer.cluster.applied,
             others_version: LogIndex(0),
-            created: record.shared.since,
+            created,
             ..old.clone()
         }
     }
