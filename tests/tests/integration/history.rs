@@ -178,11 +178,8 @@ fn history_query_warns_about_gaps() {
     let stderr_of = |cluster: &LocalCluster, args: &[&str]| {
         String::from_utf8_lossy(&admin(cluster, args).stderr).into_owned()
     };
-    check_contains(
-        stderr_of(&cluster, &["history", "2001:db8::/32"]),
-        "the first address of the prefix",
-    )
-    .unwrap();
+    let inside = admin_json(&cluster, &["history", "2001:db8::/32"]);
+    check_contains(inside.to_string(), address.trim_end_matches("/128")).unwrap();
     check_contains(stderr_of(&cluster, &["history", &address]), "starts at 20").unwrap();
 
     let mut misspelt = Command::new(binary());
