@@ -278,7 +278,7 @@ fn a_takeover_on_both_machines_is_detected_and_keeps_the_data_of_both() {
     site.kill(SECOND[1]);
     site.start(FIRST[0], &[]);
     for [node, _] in [FIRST, SECOND] {
-        site.wait_logged(node, "have committed different entries");
+        site.wait_logged(node, "different entries; refusing frontends");
     }
     let status = leasehold_tests::released::admin(
         &binary(),
