@@ -50,8 +50,10 @@ impl From<&v1::PoolInfo> for Pool {
             size: size.to_string(),
             in_use: in_use.to_string(),
             available: size.saturating_sub(in_use).to_string(),
-            empty_by: format_timestamp(info.empty_by_unix_ms)
-                .filter(|_| info.empty_by_unix_ms != 0),
+            empty_by: match info.empty_by_unix_ms {
+                0 => None,
+                unix_ms => format_timestamp(unix_ms),
+            },
         }
     }
 }

@@ -407,7 +407,9 @@ pub(super) fn audit_subject(of: Option<&Of>, during: Option<TimeSpan>) -> String
         ("from", during.from_unix_ms),
         ("until", during.until_unix_ms),
     ] {
-        if let Some(time) = format_timestamp(unix_ms).filter(|_| unix_ms != 0) {
+        if unix_ms != 0
+            && let Some(time) = format_timestamp(unix_ms)
+        {
             subject.extend([" ", word, " ", &time]);
         }
     }
