@@ -28,6 +28,7 @@ pub mod sabotage;
 pub mod sharded_table;
 pub mod sorted_table;
 pub mod time;
+pub mod timers;
 pub mod trace;
 pub mod types;
 mod warning;

@@ -5,6 +5,7 @@
 
 use crate::sabotage::{Mechanism, is_off};
 use crate::time::{ClusterTime, Lifetime};
+use crate::timers::{TimerSettings, Timers};
 use std::time::Duration;
 
 /// Inputs to the R4 safety margin, from the network configuration.
@@ -76,62 +77,6 @@ fn has_margin() -> bool {
     !is_off(Mechanism::Margin)
 }
 
-/// T1 and T2 as thousandths of the preferred lifetime (SV-208).
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Timers {
-    /// T1: when a client renews with its current server.
-    pub t1_permille: u16,
-    /// T2: when a client rebinds with any server.
-    pub t2_permille: u16,
-}
-
-impl Default for Timers {
-    fn default() -> Self {
-        Self::STANDARD
-    }
-}
-
-impl Timers {
-    /// The values that RFC 9915 section 21.4 recommends.
-    pub const STANDARD: Self = Self {
-        t1_permille: 500,
-        t2_permille: 800,
-    };
-
-    /// Converts configured values, where 0 selects the default.
-    #[must_use]
-    pub fn from_permille(t1_permille: u32, t2_permille: u32) -> Self {
-        let standard = Self::default();
-        Self {
-            t1_permille: permille_or(t1_permille, standard.t1_permille),
-            t2_permille: permille_or(t2_permille, standard.t2_permille),
-        }
-    }
-
-    /// The timers for a lease with lifetime `valid`. A lease shorter than `desired` may have little or no time left
-    /// after its preferred lifetime, so its timers are capped at the RFC 9915 recommendations.
-    #[must_use]
-    pub fn for_lifetime(self, valid: Lifetime, desired: Lifetime) -> Self {
-        if valid >= desired {
-            return self;
-        }
-
-        let standard = Self::default();
-        Self {
-            t1_permille: self.t1_permille.min(standard.t1_permille),
-            t2_permille: self.t2_permille.min(standard.t2_permille),
-        }
-    }
-}
-
-fn permille_or(configured: u32, default: u16) -> u16 {
-    if configured == 0 {
-        default
-    } else {
-        u16::try_from(configured).unwrap_or(1000)
-    }
-}
-
 /// A pool's configured lifetimes and lead time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct DesiredLifetimes {
@@ -141,7 +86,7 @@ pub struct DesiredLifetimes {
     /// How far a lease may run past `acked_until`. Zero past the autonomy deadline (R4).
     pub mclt: Lifetime,
     /// When the client renews. By then the store must have acknowledged the next promise.
-    pub timers: Timers,
+    pub timers: TimerSettings,
 }
 
 /// Lifetimes requested by a client's class. `None` selects the pool's default.
@@ -149,6 +94,7 @@ pub struct DesiredLifetimes {
 pub struct LifetimeHint {
     pub preferred: Option<Lifetime>,
     pub valid: Option<Lifetime>,
+    pub timers: TimerSettings,
     /// An outside system has limited the client's session, so the pool's minimums do not apply.
     pub is_limit: bool,
 }
@@ -164,7 +110,6 @@ pub struct Promise {
     pub valid_until: ClusterTime,
     /// The `acked_until` to request from the store: now + T1 + D (FO-405).
     pub ack_until: ClusterTime,
-    /// T1 and T2 as fractions of the preferred lifetime.
     pub timers: Timers,
 }
 
@@ -193,13 +138,14 @@ pub fn promise(
         desired.valid
     };
     let preferred = desired.preferred.min(valid);
-    let timers = desired.timers.for_lifetime(valid, desired.valid);
-    let (t1, _) = t1_t2(preferred, timers);
+    let timers = desired
+        .timers
+        .of_lease(valid, (desired.preferred, desired.valid));
 
     let ack_until = if desired.valid == Lifetime::INFINITE {
         ClusterTime::NEVER
     } else {
-        now_at_most.after_lifetime(t1) + desired.valid.as_duration()
+        now_at_most.after_lifetime(timers.t1) + desired.valid.as_duration()
     };
 
     Promise {
@@ -215,21 +161,6 @@ pub fn promise(
 fn shortens_lifetime(bound: Duration, desired: DesiredLifetimes) -> bool {
     let is_unbounded = is_off(Mechanism::Lead) && desired.mclt > Lifetime::ZERO;
     !is_unbounded && bound < desired.valid.as_duration()
-}
-
-/// T1 and T2 for a preferred lifetime (SV-208). A Reply with several leases uses the minimum of each.
-#[must_use]
-pub fn t1_t2(preferred: Lifetime, timers: Timers) -> (Lifetime, Lifetime) {
-    let Some(secs) = preferred.finite_secs() else {
-        return (Lifetime::INFINITE, Lifetime::INFINITE);
-    };
-
-    let part = |permille: u16| {
-        // Multiply first, or tiny lifetimes would round to zero. The product fits in a u64.
-        let part = u64::from(secs) * u64::from(permille) / 1000;
-        Lifetime::from_wire(u32::try_from(part).unwrap_or(secs).min(secs))
-    };
-    (part(timers.t1_permille), part(timers.t2_permille))
 }
 
 /// The cluster time at which an unreachable session has fully expired for a lease: all its promises have run out
@@ -271,6 +202,7 @@ pub fn expires_at(valid_until: ClusterTime, valid: Lifetime, timing: &Timing) ->
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::timers::Timer;
 
     const HOUR: u64 = 3_600_000;
 
@@ -283,7 +215,7 @@ mod tests {
             preferred: Lifetime::from_wire(valid_secs),
             valid: Lifetime::from_wire(valid_secs),
             mclt: Lifetime::from_wire(mclt_secs),
-            timers: Timers::default(),
+            timers: TimerSettings::default(),
         }
     }
 
@@ -319,7 +251,7 @@ mod tests {
         let p = promise(at(0), ClusterTime::ZERO, desired(86_400, 600));
         assert_eq!(p.preferred, Lifetime::from_wire(600));
         assert_eq!(
-            t1_t2(p.preferred, p.timers),
+            (p.timers.t1, p.timers.t2),
             (Lifetime::from_wire(300), Lifetime::from_wire(480))
         );
     }
@@ -344,7 +276,7 @@ mod tests {
             preferred: Lifetime::INFINITE,
             valid: Lifetime::INFINITE,
             mclt: Lifetime::from_wire(600),
-            timers: Timers::default(),
+            timers: TimerSettings::default(),
         };
         let first = promise(at(0), ClusterTime::ZERO, d);
         assert_eq!(first.valid, Lifetime::from_wire(600));
@@ -355,24 +287,9 @@ mod tests {
             (Lifetime::INFINITE, ClusterTime::NEVER)
         );
         assert_eq!(
-            t1_t2(second.preferred, second.timers),
+            (second.timers.t1, second.timers.t2),
             (Lifetime::INFINITE, Lifetime::INFINITE)
         );
-    }
-
-    // Covers SV-209.
-    #[test]
-    fn t1_not_above_t2_nor_t2_above_preferred() {
-        for (t1_permille, t2_permille) in [(500, 800), (1, 1), (1000, 1000), (333, 334)] {
-            let timers = Timers {
-                t1_permille,
-                t2_permille,
-            };
-            for secs in [0, 1, 2, 3, 9, 10, 3600, u32::MAX - 1, u32::MAX] {
-                let (t1, t2) = t1_t2(Lifetime::from_wire(secs), timers);
-                assert!(t1 <= t2 && t2 <= Lifetime::from_wire(secs));
-            }
-        }
     }
 
     /// For any T1, a renewal at T1 receives the full desired lifetime.
@@ -380,9 +297,9 @@ mod tests {
     #[test]
     fn ack_until_follows_configured_t1() {
         for t1_permille in [100, 500, 900, 1000] {
-            let timers = Timers {
-                t1_permille,
-                t2_permille: 1000,
+            let timers = TimerSettings {
+                t1: Some(Timer::Permille(t1_permille)),
+                t2: Some(Timer::Permille(1000)),
             };
             let d = DesiredLifetimes {
                 timers,
@@ -390,14 +307,8 @@ mod tests {
             };
             let first = promise(at(0), ClusterTime::ZERO, d);
             // The lease was shortened, so T1 is capped at half, which leaves time for a Rebind.
-            let t1 = u64::from(t1_permille.min(500)) * 3600;
-            assert_eq!(
-                first.timers,
-                Timers {
-                    t1_permille: t1_permille.min(500),
-                    t2_permille: 800
-                }
-            );
+            let t1 = HOUR / 2;
+            assert_eq!(first.timers, Timers::standard(Lifetime::from_wire(3600)));
             assert_eq!(first.ack_until, at(t1 + 72 * HOUR));
             let second = promise(at(t1), first.ack_until, d);
             assert_eq!(second.valid, d.valid);

@@ -4,8 +4,9 @@
 //! the last range may be shorter.
 
 use crate::options::Options;
-use leasehold_proto::lifetimes::{LifetimeHint, Timers, t1_t2};
+use leasehold_proto::lifetimes::LifetimeHint;
 use leasehold_proto::time::{ClusterTime, Lifetime};
+use leasehold_proto::timers::{Timer, TimerSettings};
 use leasehold_proto::types::{IaKind, LinkId, PoolId, Prefix, RangeId, RelationshipId};
 use siphasher::sip::SipHasher13;
 use std::time::Duration;
@@ -229,7 +230,7 @@ pub struct Pool {
     /// Minimum and maximum valid lifetime that a class may request.
     pub valid_bounds: (Lifetime, Lifetime),
     /// When clients renew and rebind.
-    pub timers: Timers,
+    pub timers: TimerSettings,
     /// Options for clients with a lease from this pool (OP-05).
     pub options: Options,
     /// Classes allowed to use the pool. Empty allows all clients.
@@ -279,7 +280,7 @@ impl Pool {
     /// `Duration::MAX` means indefinitely.
     #[must_use]
     pub fn longest_promise(&self, autonomy: Duration, mclt: Duration) -> Duration {
-        let t1 = t1_t2(self.preferred_bounds.1, self.timers).0.as_duration();
+        let t1 = self.timers.t1_max(self.preferred_bounds.1).as_duration();
         [t1, self.valid_bounds.1.as_duration(), mclt]
             .into_iter()
             .fold(autonomy, Duration::saturating_add)
@@ -346,6 +347,20 @@ impl Pool {
         let valid = clamp(hint.valid, self.valid, self.valid_bounds);
         let preferred = clamp(hint.preferred, self.preferred, self.preferred_bounds);
         (preferred.min(valid), valid)
+    }
+
+    /// The timer settings for a client. The store's waits after a restore assume the pool's T1, so a class cannot
+    /// exceed it.
+    #[must_use]
+    pub fn timers_for(&self, hint: LifetimeHint) -> TimerSettings {
+        let mut timers = hint.timers.or(self.timers);
+        if hint.timers.t1.is_some() {
+            let max = self.timers.t1_max(self.preferred_bounds.1);
+            if timers.t1_max(self.desired(hint).0) > max {
+                timers.t1 = Some(Timer::Fixed(max));
+            }
+        }
+        timers
     }
 
     /// The range that contains `prefix`, or `None` if it is not in this pool.

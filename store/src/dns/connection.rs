@@ -1,11 +1,14 @@
 //! A TCP connection to a DNS server that signs and sends updates and verifies the responses (DN-13).
 
 use std::io;
+use std::net::Ipv6Addr;
 use std::time::Duration;
 
+use hickory_proto::op::Header;
 use hickory_proto::op::{Message, MessageType, OpCode, Query, ResponseCode};
 use hickory_proto::rr::rdata::tsig::TsigError;
-use hickory_proto::rr::{Name, RData, Record, RecordType, TSigner};
+use hickory_proto::rr::{Name, RData, RecordType, TSigner};
+use hickory_proto::serialize::binary::{BinDecodable as _, BinDecoder, DecodeError};
 use leasehold_proto::time::LocalTime;
 use leasehold_store_core::machine::NameJob;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -70,6 +73,31 @@ async fn receive(stream: &mut TcpStream) -> io::Result<Vec<u8>> {
     Ok(response)
 }
 
+/// A record's name, type and undecoded data.
+type RawRecord<'m> = (Name, RecordType, &'m [u8]);
+
+/// Reads a response without decoding the records' data. A zone may have any kind of record, and the library refuses the
+/// whole message if one is empty or unusual.
+fn read_answers(message: &[u8]) -> Result<(ResponseCode, Vec<RawRecord<'_>>), DecodeError> {
+    const CLASS_AND_TTL_LEN: usize = 6;
+
+    let decoder = &mut BinDecoder::new(message);
+    let header = Header::read(decoder)?;
+    for _ in 0..header.counts.queries {
+        Query::read(decoder)?;
+    }
+
+    let mut records = Vec::new();
+    for _ in 0..header.counts.answers {
+        let name = Name::read(decoder)?;
+        let kind = RecordType::read(decoder)?;
+        decoder.read_slice(CLASS_AND_TTL_LEN)?;
+        let len = decoder.read_u16()?.unverified();
+        records.push((name, kind, decoder.read_slice(len.into())?.unverified()));
+    }
+    Ok((header.metadata.response_code, records))
+}
+
 impl Connection {
     /// Runs a job on the current server, then on the others in order until one accepts it. A refusal is not final,
     /// because the server may be a secondary.
@@ -108,8 +136,11 @@ impl Connection {
         }
     }
 
-    /// Passes each record of the zone to `visit`. Like the results of a lookup, they are not authenticated.
-    pub(super) async fn transfer(&mut self, mut visit: impl FnMut(Record)) -> Result<(), Problem> {
+    /// Passes each AAAA record of the zone to `visit`. Like the results of a lookup, they are not authenticated.
+    pub(super) async fn transfer(
+        &mut self,
+        mut visit: impl FnMut(Name, Ipv6Addr),
+    ) -> Result<(), Problem> {
         let deadline = clock::now() + TRANSFER_TIMEOUT;
         let mut bytes = self.query(&self.apex()?, RecordType::AXFR).await?;
         let mut stream = self.stream.take();
@@ -117,21 +148,18 @@ impl Connection {
         while let Some(stream) = stream.as_mut()
             && clock::now() < deadline
         {
-            let response = Message::from_vec(&bytes).map_err(|error| self.problem(error))?;
-            if response.response_code != ResponseCode::NoError {
+            let (code, records) = read_answers(&bytes).map_err(|error| self.problem(error))?;
+            if code != ResponseCode::NoError {
                 return Err(self.problem(format!(
-                    "zone transfer failed ({}): allow the store nodes to transfer the zone",
-                    response.response_code
+                    "zone transfer failed ({code}): allow the store nodes to transfer the zone"
                 )));
             }
 
-            soa_records += response
-                .answers
-                .iter()
-                .filter(|record| record.record_type() == RecordType::SOA)
-                .count();
-            for record in response.answers {
-                visit(record);
+            for (name, kind, data) in records {
+                soa_records += usize::from(kind == RecordType::SOA);
+                if let (RecordType::AAAA, Ok(address)) = (kind, <[u8; 16]>::try_from(data)) {
+                    visit(name, address.into());
+                }
             }
 
             // A zone transfer starts and ends with the zone's SOA record.
@@ -276,5 +304,30 @@ impl Server for Connection {
             (None, code) => return Ok(code),
         };
         Err(self.problem(why))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use hickory_proto::rr::Record;
+
+    use super::*;
+
+    #[test]
+    fn a_record_without_data_does_not_hide_the_others() {
+        let name = Name::from_ascii("host.example.net.").unwrap();
+        let address = Ipv6Addr::LOCALHOST;
+        let mut message = Message::query();
+        message.add_answers([
+            Record::update0(name.clone(), 60, RecordType::NULL),
+            Record::from_rdata(name.clone(), 60, RData::AAAA(address.into())),
+        ]);
+
+        let bytes = message.to_vec().unwrap();
+        let (_, records) = read_answers(&bytes).unwrap();
+        assert_eq!(
+            records[1..],
+            [(name, RecordType::AAAA, &address.octets()[..])]
+        );
     }
 }

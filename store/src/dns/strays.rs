@@ -8,7 +8,7 @@ use std::net::Ipv6Addr;
 use std::ops::Bound;
 use std::time::Duration;
 
-use hickory_proto::rr::{Name, RData, Record};
+use hickory_proto::rr::Name;
 use leasehold_model::network::Network;
 use leasehold_proto::convert;
 use leasehold_proto::time::LocalTime;
@@ -135,16 +135,15 @@ impl Search<'_> {
         let mut forward = self.connection(zone, server)?;
         let mut candidates = Vec::new();
         let replica = self.replica;
-        let collect = |record: Record| {
-            if let RData::AAAA(address) = record.data
-                && candidates.len() < CANDIDATES_MAX
-                && replica.lock().machine.is_stray_name(
-                    address.0.to_bits(),
-                    &fqdn(&record.name),
-                    |_| false,
-                )
+        let collect = |name: Name, address: Ipv6Addr| {
+            let address = address.to_bits();
+            if candidates.len() < CANDIDATES_MAX
+                && replica
+                    .lock()
+                    .machine
+                    .is_stray_name(address, &fqdn(&name), |_| false)
             {
-                candidates.push((record.name, address.0.to_bits()));
+                candidates.push((name, address));
             }
         };
         forward.transfer(collect).await?;

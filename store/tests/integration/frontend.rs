@@ -339,6 +339,7 @@ impl Frontend {
 
     pub(crate) async fn heartbeat(&mut self) {
         let heartbeat = Heartbeat {
+            addresses: Vec::new(),
             epoch: self.epoch,
             network_version: self.network.as_ref().map_or(0, |n| n.version),
             dirty_leases: 7,

@@ -27,6 +27,7 @@ async fn status_warns_of_open_interfaces_and_unknown_links() {
         open_to_clients,
     };
     let heartbeat = Heartbeat {
+        addresses: Vec::new(),
         epoch: a.epoch,
         network_version: 1,
         dirty_leases: 0,

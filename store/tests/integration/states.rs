@@ -20,6 +20,7 @@ fn heartbeat(frontend: &Frontend, carrier: bool) -> ToStore {
         open_to_clients: false,
     };
     ToStore::Heartbeat(Heartbeat {
+        addresses: Vec::new(),
         epoch: frontend.epoch,
         network_version: 1,
         dirty_leases: 0,

@@ -88,7 +88,7 @@ pub(crate) fn rows(pools: &[v1::PoolInfo], now_ms: u64, wide: bool) -> Table {
                 Some(percent) => format!("{}%", percent.min(100)),
                 None => "-".to_owned(),
             },
-            format_count(used),
+            format_count(used.saturating_sub(in_state(pool, v1::LeaseState::Abandoned))),
             format_count(available),
             format_count(size),
             dash_if_empty(&notes(pool, now_ms, format_count).join(", ")),
@@ -102,6 +102,11 @@ pub(crate) fn rows(pools: &[v1::PoolInfo], now_ms: u64, wide: bool) -> Table {
         ]);
     }
     rows
+}
+
+fn in_state(pool: &v1::PoolInfo, state: v1::LeaseState) -> u128 {
+    let found = pool.leases.iter().find(|count| count.state() == state);
+    found.map_or(0, |found| found.count.into())
 }
 
 fn exact_count(count: u128) -> String {
@@ -148,14 +153,10 @@ fn notes(pool: &v1::PoolInfo, now_ms: u64, format_count: fn(u128) -> String) -> 
         notes.push("shrinking".to_owned());
     }
     if pool.empty_by_unix_ms != 0 {
-        let active = pool
-            .leases
-            .iter()
-            .find(|count| count.state() == v1::LeaseState::Active);
         notes.push(format!(
             "to be empty by {} ({} active)",
             datetime::text(pool.empty_by_unix_ms),
-            format_count(active.map_or(0, |active| active.count.into())),
+            format_count(in_state(pool, v1::LeaseState::Active)),
         ));
     } else if pool.renew_only {
         notes.push("no new clients (renew_only)".to_owned());
@@ -172,6 +173,11 @@ fn notes(pool: &v1::PoolInfo, now_ms: u64, format_count: fn(u128) -> String) -> 
             until_ms => format!(" (ends {})", when(until_ms, now_ms)),
         };
         notes.push(format!("{extent}on hold after a restore{ends}"));
+    }
+
+    let quarantined = in_state(pool, v1::LeaseState::Abandoned);
+    if quarantined > 0 {
+        notes.push(format!("{} in quarantine", format_count(quarantined)));
     }
 
     let closed = count(&pool.closed);

@@ -397,6 +397,18 @@ impl RowReader<'_> {
             self.warnings.about_row("point", message);
         }
 
+        if let Some(Cell { text, .. }) = cells
+            .0
+            .iter()
+            .find(|cell| cell.key.ends_with("_id") && is_date(&cell.text))
+        {
+            let message = format!(
+                "`{text}` may be a port such as `1/2` that a spreadsheet turned into a date; format the column as text, \
+                 and enter it again"
+            );
+            self.warnings.about_row("date", message);
+        }
+
         if host.encoded_len() > HOST_BYTES_MAX {
             return Err("the reservation is too large; move its options into a class".into());
         }
@@ -445,6 +457,30 @@ pub(super) fn flag(text: &str) -> Option<bool> {
         "true" | "t" | "yes" | "y" | "on" | "x" | "1" => Some(true),
         "false" | "f" | "no" | "n" | "off" | "0" => Some(false),
         _ => None,
+    }
+}
+
+/// Whether this is how a spreadsheet writes a date that it has read in `1/2` or `1/2/3`.
+fn is_date(text: &str) -> bool {
+    const MONTHS: &str = "jan feb mar mär mrz apr may mai jun jul aug sep oct okt nov dec dez";
+
+    let text = text.to_lowercase();
+    let parts = Vec::from_iter(
+        text.split(['-', '/', '.', ' '])
+            .filter(|part| !part.is_empty()),
+    );
+    let number = |part: &str| part.parse::<u16>().ok();
+    let is_month = |part: &str| MONTHS.split(' ').any(|month| month == part);
+    let is_day = |part: &str| number(part).is_some_and(|day| (1..=31).contains(&day));
+    let is_year = |part: &str| number(part).is_some_and(|year| (1900..2100).contains(&year));
+
+    match parts[..] {
+        [one, other] => is_month(one) && number(other).is_some() || is_day(one) && is_month(other),
+        [day, month, year] if is_month(month) => is_day(day) && number(year).is_some(),
+        [first, second, third, ..] if parts.len() <= 4 => {
+            is_day(second) && (is_day(first) && is_year(third) || is_year(first) && is_day(third))
+        }
+        _ => false,
     }
 }
 

@@ -513,3 +513,35 @@ fn in_file_order(mut rows: Vec<(row::Row, Option<String>)>) -> Vec<(row::Row, Op
     rows.sort_by_key(|(row, _)| row.line);
     rows
 }
+
+#[test]
+fn detects_ports_that_became_dates() {
+    let warns = |port: &str| {
+        let warnings = read(format!("Interface ID,IPv6 address\n{port},2001:db8::9\n")).2;
+        warnings
+            .iter()
+            .any(|warning| warning.contains("turned into a date"))
+    };
+
+    for date in [
+        "2-Jan",
+        "Jan-48",
+        "02. Okt",
+        "2-Jan-03",
+        "1/2/2003",
+        "2027-01-02",
+        "02.01.2027",
+    ] {
+        assert!(warns(date), "{date}");
+    }
+    for port in [
+        "1/2",
+        "1/2/3",
+        "1/1/1/2001",
+        "ge-0/0/2",
+        "eth-1",
+        "marketing-2",
+    ] {
+        assert!(!warns(port), "{port}");
+    }
+}

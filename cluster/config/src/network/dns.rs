@@ -17,9 +17,10 @@ use crate::duration::lifetime_text;
 use crate::parser::Table;
 
 const DNS_PORT: u16 = 53;
-const UPDATES: [(&str, NameUpdates); 4] = [
+const UPDATES: [(&str, NameUpdates); 5] = [
     ("never", NameUpdates::Unspecified),
     ("as-asked", NameUpdates::AsAsked),
+    ("unless-qualified", NameUpdates::UnlessQualified),
     ("both", NameUpdates::Both),
     ("always", NameUpdates::Always),
 ];
@@ -37,15 +38,22 @@ const CONFLICT_RESOLUTIONS: [(&str, ConflictResolution); 4] = [
     ),
 ];
 
-fn read_keyword(
+fn read_keyword<const N: usize>(
     table: &mut Table<'_>,
     key: &'static str,
-    choices: [(&str, impl Into<i32> + Copy); 4],
+    choices: [(&str, impl Into<i32> + Copy); N],
 ) -> Option<i32> {
     let parsed = table.parsed(key, |text| {
-        let [a, b, c, d] = choices.map(|(keyword, _)| keyword);
+        let keywords = choices.map(|(keyword, _)| keyword);
         let found = choices.into_iter().find(|(keyword, _)| *keyword == text);
-        found.ok_or_else(|| format!("invalid value `{text}`: expected {a}, {b}, {c} or {d}"))
+        found.ok_or_else(|| {
+            let (others, last) = keywords.split_at(N - 1);
+            format!(
+                "invalid value `{text}`: expected {} or {}",
+                others.join(", "),
+                last.concat()
+            )
+        })
     });
     parsed.map(|choice| choice.value.1.into())
 }
@@ -149,7 +157,10 @@ fn unless_default<T: Clone + Default + PartialEq>(own: &T, inherited: &T) -> Opt
     (*own != T::default() || *inherited != T::default()).then(|| own.clone())
 }
 
-fn keyword<T: Copy + PartialEq>(choices: [(&'static str, T); 4], value: T) -> &'static str {
+fn keyword<T: Copy + PartialEq, const N: usize>(
+    choices: [(&'static str, T); N],
+    value: T,
+) -> &'static str {
     let found = choices.into_iter().find(|(_, choice)| *choice == value);
     found.unwrap_or(choices[0]).0
 }

@@ -86,6 +86,11 @@ pub(super) fn enterprise_text(bytes: &[u8]) -> String {
     }
 }
 
+pub(super) fn former_server_duids(table: &mut Table<'_>) -> Vec<Vec<u8>> {
+    let duids = table.list("former_server_duids", parse_duid);
+    duids.into_iter().map(|duid| duid.value).collect()
+}
+
 /// Reads a relationship's server DUID from hex or a table of its parts (RFC 9915 §11.2 to §11.4, RFC 6355). `uuid`
 /// yields an empty DUID, which makes the store generate one.
 pub(super) fn server_duid(table: &mut Table<'_>) -> Vec<u8> {

@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use jiff::Timestamp;
-use leasehold_model::network::keys::{Key, LIFETIMES, Notation};
+use leasehold_model::network::keys::{Key, LIFETIMES, Notation, pack_timer, unpack_timer};
 use leasehold_proto::time::Lifetime;
 use leasehold_proto::v1;
 use serde::{Serialize, Serializer};
@@ -54,6 +54,7 @@ pub(super) fn value(table: &mut Table<'_>, key: &'static str, notation: Notation
         Notation::Lifetime => Some(Shape::Duration(Some("infinite"))),
         Notation::Autonomy => Some(Shape::Duration(Some("unlimited"))),
         Notation::Seconds(_) | Notation::Millis(_) => Some(Shape::Duration(None)),
+        Notation::Timer => Some(Shape::FractionOrDuration),
         _ => None,
     };
     if let Some(shape) = text {
@@ -79,10 +80,13 @@ pub(super) fn value(table: &mut Table<'_>, key: &'static str, notation: Notation
             .number_or(key, "unlimited", 1, u64::from(u32::MAX) - 1)?
             .value
             .unwrap_or(0),
-        Notation::Fraction => table
-            .thousandths(key, "a fraction of the preferred lifetime, such as 0.5", 1)?
-            .value
-            .into(),
+        Notation::Timer if table.is_string(key) => {
+            pack_timer(0, narrow(value(table, key, Notation::Seconds(1))?))
+        }
+        Notation::Timer => {
+            let meaning = "a duration such as \"1h\", or a fraction of the preferred lifetime";
+            pack_timer(table.thousandths(key, meaning, 1)?.value, 0)
+        }
         Notation::Share(of) => table
             .thousandths(key, &format!("a fraction of {of}"), 0)?
             .value
@@ -221,7 +225,11 @@ pub(super) fn text(notation: Notation, stored: Option<u64>) -> Option<toml::Valu
             "unlimited".into()
         }
         Notation::Limit => number(),
-        Notation::Fraction | Notation::Share(_) => (f64::from(narrow(stored?)) / 1000.0).into(),
+        Notation::Timer => match unpack_timer(stored?) {
+            (permille, 0) => (f64::from(permille) / 1000.0).into(),
+            (_, secs) => format_duration(Duration::from_secs(secs.into())).into(),
+        },
+        Notation::Share(_) => (f64::from(narrow(stored?)) / 1000.0).into(),
         Notation::Keyword(choices) => choices[usize::from(value == 2)].into(),
         Notation::Lifetime => lifetime_text(Lifetime::from_wire(narrow(stored?))).into(),
         Notation::Seconds(_) => format_duration(Duration::from_secs(value)).into(),

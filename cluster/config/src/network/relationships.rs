@@ -6,7 +6,7 @@ use leasehold_model::network::keys::{AUTO, RELATIONSHIP};
 use leasehold_proto::types::{FrontendId, did_you_mean};
 use leasehold_proto::v1;
 
-use super::identity::server_duid;
+use super::identity::{former_server_duids, server_duid};
 use super::keys::read;
 use super::location::Locations;
 use super::reader::{NetworkReader, names};
@@ -30,6 +30,7 @@ impl NetworkReader {
                 .map(|s| s.value)
                 .unwrap_or_default(),
             server_duid: server_duid(&mut table),
+            former_server_duids: former_server_duids(&mut table),
             pools: names(&mut table, "pools"),
             ..v1::Relationship::default()
         };

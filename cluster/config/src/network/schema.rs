@@ -197,6 +197,10 @@ fn value(tables: &Tables, path: &str, shape: Shape) -> Value {
         Shape::Thousandths(min) => {
             json!({ "type": "number", "minimum": f64::from(min) / 1000.0, "maximum": 1 })
         }
+        Shape::FractionOrDuration => {
+            let either = [Shape::Thousandths(1), Shape::Duration(None)];
+            json!({ "anyOf": either.map(|shape| value(tables, path, shape)) })
+        }
         Shape::Texts => json!({ "type": "array", "items": text() }),
         Shape::TextOrTexts => or_list(text()),
         Shape::NumberOrNumbers(min, max) => or_list(number(min, max)),

@@ -411,6 +411,12 @@ impl<'d> Table<'d> {
         array.is_some_and(|array| array.is_empty())
     }
 
+    pub(crate) fn is_string(&self, key: &str) -> bool {
+        self.entries
+            .get(key)
+            .is_some_and(|(_, value)| value.get_ref().as_str().is_some())
+    }
+
     pub(crate) fn is_table(&self, key: &str) -> bool {
         self.entries
             .get(key)

@@ -16,6 +16,8 @@ pub enum Shape {
     NumberOr(&'static str, u64, u64),
     /// A fraction such as 0.333, with its minimum in thousandths.
     Thousandths(u32),
+    /// A fraction above 0, or a duration.
+    FractionOrDuration,
     /// An array of strings.
     Texts,
     /// A string, or an array of strings.

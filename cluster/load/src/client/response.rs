@@ -9,9 +9,8 @@ use leasehold_frontend_core::codec::ia::IaKind;
 use leasehold_frontend_core::codec::message::MessageKind;
 use leasehold_frontend_core::codec::reply::{ServerMessage, ServerMessageKind};
 use leasehold_frontend_core::codec::wire::{INFINITY_SECS, status};
-use leasehold_proto::lifetimes::Timers;
-use leasehold_proto::lifetimes::t1_t2;
 use leasehold_proto::time::{Lifetime, LocalTime};
+use leasehold_proto::timers::Timers;
 use leasehold_proto::types::Prefix;
 use smallvec::SmallVec;
 
@@ -277,8 +276,7 @@ impl Client {
             .filter(|p| p.valid != Lifetime::ZERO)
             .map(|p| p.preferred)
             .min();
-        let (default_t1, default_t2) =
-            t1_t2(preferred.unwrap_or(Lifetime::ZERO), Timers::default());
+        let default = Timers::standard(preferred.unwrap_or(Lifetime::ZERO));
 
         let timer = |times: fn(&IaVerdict) -> u32, default: Lifetime| {
             verdicts
@@ -289,10 +287,10 @@ impl Client {
                 .map_or(default, Lifetime::from_wire)
         };
 
-        self.t2_at = ends_at(now, timer(|verdict| verdict.t2_secs, default_t2));
+        self.t2_at = ends_at(now, timer(|verdict| verdict.t2_secs, default.t2));
         let t1_at = match behaviour.renew_after {
             Some(delay) => now + delay,
-            None => ends_at(now, timer(|verdict| verdict.t1_secs, default_t1)),
+            None => ends_at(now, timer(|verdict| verdict.t1_secs, default.t1)),
         };
         self.deadline = t1_at.min(self.t2_at).min(self.first_expiry());
     }

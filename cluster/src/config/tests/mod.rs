@@ -342,6 +342,8 @@ send = "1s"
 [server]
 relay_supplied = [65]
 legacy = false
+name_if_sent = false
+name_if_requested = false
 answer_octets = 1280
 
 [limits]

@@ -44,9 +44,11 @@ use budget::{
 };
 use exchange::{Exchange, Handler, LocalNetwork};
 use leasehold_model::network::Network;
+use leasehold_model::session::ADDRESSES_MAX;
 use leasehold_model::session::{FromStore, HostProof, InterfaceHealth, RefusalReason, ToStore};
 use leasehold_proto::time::{ClusterTime, LocalTime};
 use leasehold_proto::trace::TraceFilter;
+use leasehold_proto::types::Prefix;
 use leasehold_proto::types::{FrontendId, PoolId};
 use leases::{
     ClientAtLimit, JournalFiles, JournalWrite, Leases, Notification, PoolStatus, PoolUsage,
@@ -68,6 +70,8 @@ pub struct Engine {
     trace: TraceLog,
     local: LocalNetwork,
     ignored_relays: IgnoredRelays,
+    /// This machine's addresses that a partner must know.
+    announced_addresses: Vec<u128>,
     /// The store has neither welcomed this process nor forbidden it to serve.
     may_use_saved_network: bool,
 }
@@ -90,6 +94,7 @@ impl Engine {
             trace: TraceLog::default(),
             local: LocalNetwork::default(),
             ignored_relays: IgnoredRelays::default(),
+            announced_addresses: Vec::new(),
             may_use_saved_network: true,
         }
     }
@@ -103,6 +108,21 @@ impl Engine {
     /// disappears or changes its index. With an empty list, relayed messages are accepted on any interface.
     pub fn set_interfaces(&mut self, interfaces: Vec<Interface>) {
         self.local.set_interfaces(interfaces);
+    }
+
+    /// Sets this machine's addresses, which neither this frontend nor its partners assign. Call it again when they or
+    /// the network change.
+    pub fn set_own_addresses(&mut self, addresses: &[u128]) {
+        self.leases.avoid(addresses);
+
+        // A partner will not hit one in a large hashed pool, and a router has thousands of those.
+        let network = self.leases.own_network();
+        let may_be_picked = |address: &u128| {
+            let pool = network.pool_of(Prefix::address(*address));
+            pool.is_some_and(|pool| pool.in_order || !pool.is_large())
+        };
+        let announced = addresses.iter().copied().filter(may_be_picked);
+        self.announced_addresses = announced.take(ADDRESSES_MAX).collect();
     }
 
     /// Whether a new lease, host, class or trace may depend on [`Packet::link_layer`]. If not, the shell skips the
@@ -136,7 +156,7 @@ impl Engine {
         if self.counters.origin_discards() != origin_discards
             && let Some(network) = self.leases.network()
         {
-            let verdict = relays::check(network, self.local.interfaces(), &self.leases, packet);
+            let verdict = relays::check(network, &self.local, &self.leases, packet);
             // Do not report the relay until the lease scan finishes: it may turn out to serve existing clients.
             if verdict != Err(RelayRefusal::UnlistedInterface)
                 || self.leases.known_relays().knows_relays()
@@ -322,6 +342,7 @@ impl Engine {
         for message in out.iter_mut().skip(earlier) {
             if let ToStore::Heartbeat(heartbeat) = message {
                 heartbeat.links = self.exchange.take_link_reports();
+                heartbeat.addresses.clone_from(&self.announced_addresses);
             }
         }
 

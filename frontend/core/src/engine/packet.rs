@@ -48,6 +48,8 @@ pub struct ReplyTo {
     pub port: u16,
     /// The outgoing interface, or 0 to use the routing table.
     pub interface_index: u32,
+    /// The interface on which the receiver was heard, or 0 if unknown. It selects the routing table if it is in a VRF.
+    pub heard_on: u32,
     /// Source address of the reply: the packet's destination, if that was unicast.
     pub source: Option<Ipv6Addr>,
 }

@@ -4,8 +4,9 @@
 //! unlisted interface. Reporting costs nothing for accepted relays. The list of ignored relays is bounded, and each
 //! causes at most one extra decode.
 
+use super::exchange::LocalNetwork;
 use super::leases::Leases;
-use super::packet::{Interface, Packet};
+use super::packet::Packet;
 use crate::codec::wire::msg;
 use crate::codec::{RelayChain, RelayHeader, decode};
 use leasehold_model::network::Network;
@@ -33,7 +34,7 @@ pub enum RelayRefusal {
 /// Checks whether a Relay-forward is accepted from this source and interface.
 pub(super) fn check(
     network: &Network,
-    interfaces: &[Interface],
+    local: &LocalNetwork,
     leases: &Leases,
     packet: &Packet<'_>,
 ) -> Result<(), RelayRefusal> {
@@ -46,14 +47,11 @@ pub(super) fn check(
         return Err(RelayRefusal::UnlistedRelay);
     }
 
-    match interfaces
-        .iter()
-        .find(|i| i.index == packet.interface_index)
-    {
+    match local.interface(packet.interface_index) {
         Some(interface) if interface.relays || interface.link.is_none() => Ok(()),
         Some(_) => Err(RelayRefusal::ClientsOnly),
         // Without a list of interfaces the frontend serves only relays, on any interface.
-        None if interfaces.is_empty()
+        None if local.interfaces().is_empty()
             || is_listed
             || leases.known_relays().has_served_through(source) =>
         {

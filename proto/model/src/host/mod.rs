@@ -16,4 +16,4 @@ pub use index::HostIndex;
 pub use key::{HostKey, KeyField, KeyFields};
 pub use overlap::PrefixLengths;
 pub use record::{Host, HostName, HostSettings};
-pub use reservation::{Access, FixedBounds, HostEvent, Reservation};
+pub use reservation::{Access, DECLINE_BACKOFF, FixedBounds, HostEvent, Reservation};

@@ -6,6 +6,7 @@ use crate::options::{Options, stored_options};
 use leasehold_proto::convert::{self, ConvertError};
 use leasehold_proto::lifetimes::LifetimeHint;
 use leasehold_proto::time::Lifetime;
+use leasehold_proto::timers::TimerSettings;
 use leasehold_proto::types::Prefix;
 use leasehold_proto::v1;
 use smallvec::SmallVec;
@@ -56,7 +57,7 @@ impl HostSettings {
         LifetimeHint {
             preferred: lifetime(preferred_secs),
             valid: lifetime(valid_secs),
-            is_limit: false,
+            ..LifetimeHint::default()
         }
     }
 }
@@ -67,6 +68,7 @@ static NO_SETTINGS: HostSettings = HostSettings {
     lifetimes: LifetimeHint {
         preferred: None,
         valid: None,
+        timers: TimerSettings::UNSET,
         is_limit: false,
     },
     classes: Vec::new(),

@@ -11,6 +11,10 @@ use leasehold_proto::v1::{self, host_event, reservation};
 use std::sync::Arc;
 use std::time::Duration;
 
+/// How long a fixed address is withheld from an IA that declined it. Otherwise the client would decline it repeatedly
+/// and never get a pool address.
+pub const DECLINE_BACKOFF: Duration = Duration::from_secs(600);
+
 /// An address or prefix withheld from all pools (R10).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Reservation {

@@ -180,8 +180,12 @@ fn inherit_lifetimes(pool: &mut v1::Pool, from: [Option<v1::Lifetimes>; 2]) {
         set_if_unset(&mut bounds.preferred_max_secs, inherited.preferred_max_secs);
         set_if_unset(&mut bounds.valid_min_secs, inherited.valid_min_secs);
         set_if_unset(&mut bounds.valid_max_secs, inherited.valid_max_secs);
-        set_if_unset(&mut bounds.t1_permille, inherited.t1_permille);
-        set_if_unset(&mut bounds.t2_permille, inherited.t2_permille);
+        if (bounds.t1_permille, bounds.t1_secs) == (0, 0) {
+            (bounds.t1_permille, bounds.t1_secs) = (inherited.t1_permille, inherited.t1_secs);
+        }
+        if (bounds.t2_permille, bounds.t2_secs) == (0, 0) {
+            (bounds.t2_permille, bounds.t2_secs) = (inherited.t2_permille, inherited.t2_secs);
+        }
         set_if_unset(&mut pool.preferred_lifetime_secs, inherited.preferred_secs);
         set_if_unset(&mut pool.valid_lifetime_secs, inherited.valid_secs);
     }

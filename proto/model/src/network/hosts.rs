@@ -8,8 +8,8 @@ use crate::line::{IdentifyBy, has_pseudo_duid};
 use crate::options::Options;
 use crate::pool::Pool;
 use leasehold_proto::lifetimes::LifetimeHint;
-use leasehold_proto::lifetimes::Timers;
 use leasehold_proto::time::Lifetime;
+use leasehold_proto::timers::TimerSettings;
 use leasehold_proto::types::{FrontendId, IaKind, LinkId, Prefix, RelationshipId};
 use leasehold_proto::v1;
 use std::borrow::Cow;
@@ -23,7 +23,7 @@ pub struct FixedTerms {
     /// The desired valid lifetime.
     pub valid: Lifetime,
     /// When the client renews.
-    pub timers: Timers,
+    pub timers: TimerSettings,
     /// The bounds that the store must allow for this lease, whatever the client's classes are.
     pub bounds: FixedBounds,
 }
@@ -262,7 +262,7 @@ impl Network {
                 FixedTerms {
                     preferred,
                     valid,
-                    timers: pool.timers,
+                    timers: pool.timers_for(class_hint),
                     bounds,
                 }
             }
@@ -309,7 +309,7 @@ impl Network {
                 lifetimes.valid_min_secs,
                 lifetimes.valid_max_secs,
             ),
-            timers: Timers::from_permille(lifetimes.t1_permille, lifetimes.t2_permille),
+            timers: hint.timers.or(TimerSettings::from_wire(&lifetimes)),
             bounds: FixedBounds::from_wire(
                 pool.autonomy_ms,
                 pool.valid_lifetime_secs.max(lifetimes.valid_max_secs),

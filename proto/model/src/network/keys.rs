@@ -7,8 +7,8 @@
 use super::limits::{DECLINES_PER_CLIENT, LEASES_PER_CLIENT, LEASES_PER_LINK, MESSAGES_PER_CLIENT};
 use Accessor::{Choice, Flag, Long, Number, Optional};
 use KeyDefault::{Derived, Filled, Implicit, Nothing};
-use leasehold_proto::lifetimes::Timers;
 use leasehold_proto::lifetimes::Timing;
+use leasehold_proto::timers::{T1_PERMILLE, T2_PERMILLE};
 use leasehold_proto::v1;
 
 /// Quarantine of a declined address: 24 h (SV-371).
@@ -41,8 +41,8 @@ pub enum Notation {
     PowerOfTwo,
     /// A number, stored as 0 if it is `unlimited`.
     Limit,
-    /// A fraction of the preferred lifetime, in thousandths.
-    Fraction,
+    /// Thousandths of the preferred lifetime in the low 32 bits, or seconds in the high ones.
+    Timer,
     /// A fraction of the described quantity, in thousandths. May be 0.
     Share(&'static str),
     /// A lifetime above 0, in seconds.
@@ -78,6 +78,8 @@ enum Accessor<T> {
     Long(fn(&mut T) -> &mut u64),
     /// Distinguishes 0 from unset.
     Optional(fn(&mut T) -> &mut Option<u32>),
+    T1(fn(&mut T) -> &mut v1::Lifetimes),
+    T2(fn(&mut T) -> &mut v1::Lifetimes),
 }
 
 const fn key<T>(
@@ -172,6 +174,8 @@ pub const TIMING: &[Key<v1::Timing>] = &[
 /// `[server]`
 pub const SERVER: &[Key<v1::Network>] = &[
     flag("legacy", |n| &mut n.legacy),
+    flag("name_if_sent", |n| &mut n.name_if_sent),
+    flag("name_if_requested", |n| &mut n.name_if_requested),
     key(
         "answer_octets",
         Notation::Number(1280, 1500),
@@ -220,28 +224,20 @@ pub const LIFETIMES: &[Key<v1::Lifetimes>] = &[
     lifetime("valid", |l| &mut l.valid_secs),
     lifetime("valid_min", |l| &mut l.valid_min_secs),
     lifetime("valid_max", |l| &mut l.valid_max_secs),
-    key(
-        "t1",
-        Notation::Fraction,
-        Number(|l| &mut l.t1_permille),
-        Nothing,
-    ),
-    key(
-        "t2",
-        Notation::Fraction,
-        Number(|l| &mut l.t2_permille),
-        Nothing,
-    ),
+    key("t1", Notation::Timer, Accessor::T1(|l| l), Nothing),
+    key("t2", Notation::Timer, Accessor::T2(|l| l), Nothing),
 ];
+
+fn of_class(class: &mut v1::Class) -> &mut v1::Lifetimes {
+    class.lifetimes.get_or_insert_default()
+}
 
 /// `[[class]]`
 pub const CLASS: &[Key<v1::Class>] = &[
-    lifetime("preferred_lifetime", |c| {
-        &mut c.lifetimes.get_or_insert_default().preferred_secs
-    }),
-    lifetime("valid_lifetime", |c| {
-        &mut c.lifetimes.get_or_insert_default().valid_secs
-    }),
+    lifetime("preferred_lifetime", |c| &mut of_class(c).preferred_secs),
+    lifetime("valid_lifetime", |c| &mut of_class(c).valid_secs),
+    key("t1", Notation::Timer, Accessor::T1(of_class), Nothing),
+    key("t2", Notation::Timer, Accessor::T2(of_class), Nothing),
     flag("drop", |c| &mut c.drop),
 ];
 
@@ -285,15 +281,15 @@ pub const POOL: &[Key<v1::Pool>] = &[
     lifetime("valid_lifetime_max", |p| &mut bounds(p).valid_max_secs),
     key(
         "t1",
-        Notation::Fraction,
-        Number(|p| &mut bounds(p).t1_permille),
-        Implicit(Timers::STANDARD.t1_permille as u32),
+        Notation::Timer,
+        Accessor::T1(bounds),
+        Implicit(T1_PERMILLE),
     ),
     key(
         "t2",
-        Notation::Fraction,
-        Number(|p| &mut bounds(p).t2_permille),
-        Implicit(Timers::STANDARD.t2_permille as u32),
+        Notation::Timer,
+        Accessor::T2(bounds),
+        Implicit(T2_PERMILLE),
     ),
     key(
         "mclt",
@@ -395,6 +391,8 @@ impl<T> Key<T> {
             Number(field) => u64::from(*field(item)),
             Long(field) => *field(item),
             Optional(field) => return field(item).map(u64::from),
+            Accessor::T1(table) => pack_timer(table(item).t1_permille, table(item).t1_secs),
+            Accessor::T2(table) => pack_timer(table(item).t2_permille, table(item).t2_secs),
         };
         (value != 0).then_some(value)
     }
@@ -407,8 +405,29 @@ impl<T> Key<T> {
             Number(field) => *field(item) = number,
             Long(field) => *field(item) = value,
             Optional(field) => *field(item) = Some(number),
+            Accessor::T1(table) => {
+                let table = table(item);
+                (table.t1_permille, table.t1_secs) = unpack_timer(value);
+            }
+            Accessor::T2(table) => {
+                let table = table(item);
+                (table.t2_permille, table.t2_secs) = unpack_timer(value);
+            }
         }
     }
+}
+
+/// The stored value of a [`Notation::Timer`].
+#[must_use]
+pub fn pack_timer(permille: u32, secs: u32) -> u64 {
+    u64::from(secs) << 32 | u64::from(permille)
+}
+
+/// The inverse of [`pack_timer`].
+#[must_use]
+pub fn unpack_timer(value: u64) -> (u32, u32) {
+    let low = |value: u64| u32::try_from(value & u64::from(u32::MAX)).unwrap_or_default();
+    (low(value), low(value >> 32))
 }
 
 /// Fills in the constant defaults that must be stored. Skips derived ones.

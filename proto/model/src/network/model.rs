@@ -127,6 +127,8 @@ pub struct Relationship {
     pub name: String,
     /// The server DUID that both partners use (FO-908).
     pub server_duid: Duid,
+    /// The DUIDs of replaced servers, which their clients still address.
+    pub former_server_duids: Vec<Duid>,
     pub primary: FrontendId,
     /// `None` for a standalone primary (FO-204, FO-213).
     pub secondary: Option<FrontendId>,
@@ -142,6 +144,15 @@ pub struct Relationship {
 }
 
 impl Relationship {
+    /// Whether a message with this Server Identifier is for this server.
+    #[must_use]
+    #[inline]
+    pub fn answers_to(&self, server_duid: &[u8]) -> bool {
+        std::iter::once(&self.server_duid)
+            .chain(&self.former_server_duids)
+            .any(|duid| duid.as_bytes() == server_duid)
+    }
+
     /// Whether a frontend is one of its partners.
     #[must_use]
     pub fn has_partner(&self, frontend: &FrontendId) -> bool {

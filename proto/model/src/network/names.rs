@@ -12,6 +12,8 @@ pub const FLAG_S: u8 = 1;
 pub const FLAG_O: u8 = 2;
 /// Client FQDN flag: the server performs no updates.
 pub const FLAG_N: u8 = 4;
+/// Only in lease records: the last message was not a Renew, so the client may have come back from another link.
+pub const FLAG_RETURNED: u8 = 0x80;
 
 /// Maximum length of an encoded domain name (RFC 1035 §2.3.4).
 pub const NAME_LEN_MAX: usize = 255;

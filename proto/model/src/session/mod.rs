@@ -203,6 +203,9 @@ impl RangeRequest {
     }
 }
 
+/// Limits [`Heartbeat::addresses`].
+pub const ADDRESSES_MAX: usize = 4096;
+
 /// Periodic status from which the leader determines whether the frontend is serving.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Heartbeat {
@@ -215,6 +218,8 @@ pub struct Heartbeat {
     pub interfaces: Vec<InterfaceHealth>,
     /// Addresses of relays seen in the last minute. The list is capped.
     pub relays_seen: Vec<u128>,
+    /// The machine's own addresses that lie in pools, up to [`ADDRESSES_MAX`].
+    pub addresses: Vec<u128>,
     /// Whether the frontend has finished loading and may make promises. Otherwise its partner answers for it.
     pub serving: bool,
     /// Traffic per link since the last heartbeat. Idle links are omitted.
@@ -286,6 +291,8 @@ pub struct Liveness {
     pub links_down: Vec<LinkId>,
     /// Source addresses of the relays that reach the frontend, sorted. `None` if not reported.
     pub relays_seen: Option<Vec<u128>>,
+    /// See [`Heartbeat::addresses`].
+    pub addresses: Vec<u128>,
 }
 
 /// A session was opened or resumed.

@@ -156,10 +156,14 @@ rules_since! { 7:
     replaces_secrets,
     /// Whether a session of another cluster is evidence of data loss depends on the network's frontends and pools.
     weighs_evidence,
-    /// A handover can replace an unconfirmed lease that its client has released.
+    /// A handover can replace a restored or handed-over lease that its client has released.
     releases_prove_nothing,
     /// Inner relays, MAC addresses and a missing identifier tell subscribers apart.
     compares_all_evidence,
+    /// A Decline ends the promises to its client, and an operator can lift that of a fixed lease.
+    declines_end_promises,
+    /// A client that keeps renewing on two links has its name on both.
+    names_span_links,
 }
 
 /// Maximum due leases handled per apply, and maximum leases freed per relationship. While work remains, the leader

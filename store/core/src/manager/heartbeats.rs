@@ -50,6 +50,8 @@ impl SessionManager {
             self.check_link_reports(now, frontend, &heartbeat);
             self.check_draining(now, id, &session, &heartbeat);
             self.relays.report(frontend, &heartbeat.relays_seen, now);
+            self.relays
+                .report_own_addresses(frontend, &heartbeat.addresses);
         }
 
         if let Some(stream) = self.stream_mut(id) {
@@ -233,6 +235,7 @@ impl SessionManager {
                 live: self.liveness.is_live(frontend),
                 links_down: self.links.down_links(frontend),
                 relays_seen: self.relays.announced_for(frontend),
+                addresses: self.relays.own_addresses_of(frontend).to_vec(),
             };
             if stream.sent_liveness.get(frontend) != Some(&status) {
                 stream

@@ -292,6 +292,7 @@ mod tests {
             id: RelationshipId(1),
             name: "ab".to_owned(),
             server_duid: Duid::new(&[0, 4, 1]).unwrap(),
+            former_server_duids: Vec::new(),
             primary: FrontendId::new("a").unwrap(),
             secondary: secondary.then(|| FrontendId::new("b").unwrap()),
             pools: Vec::new(),

@@ -32,6 +32,8 @@ type List = Option<BTreeSet<u128>>;
 struct RelayLists {
     reported: List,
     announced: List,
+    /// The frontend's own addresses in pools, which its partners must not assign.
+    own: Vec<u128>,
 }
 
 impl Relays {
@@ -88,6 +90,17 @@ impl Relays {
         self.announce_due(now);
     }
 
+    pub(super) fn report_own_addresses(&mut self, frontend: &FrontendId, addresses: &[u128]) {
+        if self.own_addresses_of(frontend) != addresses {
+            self.lists.entry(frontend.clone()).or_default().own = addresses.to_vec();
+            self.changed = true;
+        }
+    }
+
+    pub(super) fn own_addresses_of(&self, frontend: &FrontendId) -> &[u128] {
+        self.lists.get(frontend).map_or(&[], |lists| &lists.own)
+    }
+
     /// Announces the relays that have waited long enough.
     pub(super) fn tick(&mut self, now: LocalTime) {
         if self.due.is_some_and(|due| due <= now) {
@@ -100,6 +113,7 @@ impl Relays {
         for RelayLists {
             reported,
             announced,
+            ..
         } in self.lists.values_mut()
         {
             let (Some(reported), Some(announced)) = (reported, announced) else {

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use leasehold_model::host::Host;
 use leasehold_model::lookup::describe_host;
 use leasehold_model::network::{Network, add_frontend, complete};
+use leasehold_proto::timers::TimerSettings;
 use leasehold_proto::v1;
 use leasehold_proto_grpc::identity::{Caller, Identity};
 use leasehold_store_core::machine::{
@@ -121,6 +122,32 @@ fn describe_displaced(machine: &Machine, new: &Network, moves: &[[Arc<Host>; 2]]
         lines.push("and more clients would lose their leases".to_owned());
     }
     lines
+}
+
+/// Whether nodes of the previous release would ignore some of a network's settings.
+fn has_new_settings(network: &v1::Network) -> bool {
+    let of_links = network.links.iter().flat_map(|link| &link.lifetimes);
+    let of_pools = network.pools.iter().flat_map(|pool| &pool.lifetimes);
+    let mut lifetimes = of_links.chain(of_pools).chain(&network.lifetimes);
+    let mut of_classes = network.classes.iter().flat_map(|class| &class.lifetimes);
+    let mut names = network
+        .links
+        .iter()
+        .flat_map(|link| &link.names)
+        .chain(&network.names);
+
+    network.name_if_sent
+        || network.name_if_requested
+        || names.any(|names| names.update() == v1::NameUpdates::UnlessQualified)
+        || lifetimes.any(|table| (table.t1_secs, table.t2_secs) != (0, 0))
+        || of_classes.any(|table| TimerSettings::from_wire(table) != TimerSettings::UNSET)
+        || network
+            .relationships
+            .iter()
+            .any(|server| !server.former_server_duids.is_empty())
+        || network.hosts.iter().any(|host| !host.relay.is_empty())
+        || network.links.iter().any(|link| link.prefix_per_relay)
+        || network.pools.iter().any(|pool| pool.empty_by_unix_ms != 0)
 }
 
 /// The last version that an operator applied. Automatic changes under `[auto]` may have followed it.
@@ -410,10 +437,7 @@ impl AdminService {
         })
         .await?;
 
-        if network.hosts.iter().any(|host| !host.relay.is_empty())
-            || network.links.iter().any(|link| link.prefix_per_relay)
-            || network.pools.iter().any(|pool| pool.empty_by_unix_ms != 0)
-        {
+        if has_new_settings(&network) {
             self.require_upgraded()?;
         }
 

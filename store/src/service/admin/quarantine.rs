@@ -30,19 +30,18 @@ impl AdminService {
                     Ipv6Addr::from_bits(bits)
                 )));
             };
-            let Some(pool) = machine.pool(lease.pool) else {
-                return Err(Status::failed_precondition(format!(
-                    "{0} is a fixed lease, which cannot be taken back or quarantined. If its machine is disconnected \
-                     or was replaced, run `leasehold lease free {0} --i-made-sure`",
-                    lease.prefix
-                )));
-            };
-
-            let pool_default = QuarantineAction::Hold(view::millis(pool.decline_quarantine));
-            let action = if action == QuarantineAction::Hold(0) {
-                pool_default
-            } else {
-                action
+            let action = match (machine.pool(lease.pool), action) {
+                (Some(pool), QuarantineAction::Hold(0)) => {
+                    QuarantineAction::Hold(view::millis(pool.decline_quarantine))
+                }
+                (Some(_), _) | (None, QuarantineAction::Lift) => action,
+                (None, _) => {
+                    return Err(Status::failed_precondition(format!(
+                        "{0} is a fixed lease, which cannot be taken back or quarantined. If its machine is \
+                         disconnected or was replaced, run `leasehold lease free {0} --i-made-sure`",
+                        lease.prefix
+                    )));
+                }
             };
             QuarantineRequest {
                 prefix: lease.prefix,

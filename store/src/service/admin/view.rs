@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use leasehold_model::host::DECLINE_BACKOFF;
 use leasehold_model::host::Reservation;
 use leasehold_model::network::auto::configured_name;
 use leasehold_model::session::InterfaceHealth;
@@ -46,14 +47,14 @@ pub(crate) fn lease(replica: &Replica, lease: &Lease) -> v1::LeaseInfo {
         .map(|r| host_name(machine, r))
         .unwrap_or_default();
 
-    let is_quarantined = !fixed && lease.state == LeaseState::Abandoned;
-    let quarantine = if is_quarantined {
-        machine.quarantine_until(lease.prefix)
-    } else {
-        None
+    let (cluster_time_ms, unix_ms) = now(replica);
+    let quarantine = match lease.state {
+        LeaseState::Abandoned if fixed => Some(lease.state_since + DECLINE_BACKOFF)
+            .filter(|until| until.as_millis() > cluster_time_ms),
+        LeaseState::Abandoned => machine.quarantine_until(lease.prefix),
+        _ => None,
     };
 
-    let (cluster_time_ms, unix_ms) = now(replica);
     let times = [
         lease.state_since,
         lease.client_last_contact,
@@ -68,6 +69,7 @@ pub(crate) fn lease(replica: &Replica, lease: &Lease) -> v1::LeaseInfo {
             String::new()
         },
         reserved_for,
+        declined: machine.is_declined(lease),
         clock: replica
             .wall_clock
             .readings_for(&times.map(ClusterTime::as_millis)),

@@ -240,6 +240,11 @@ impl Pair {
         self.hosts.insert(name.to_owned(), proof);
     }
 
+    /// Sets the addresses of a running frontend's machine.
+    pub fn set_own_addresses(&mut self, name: &str, addresses: &[u128]) {
+        self.front(name).engine.set_own_addresses(addresses);
+    }
+
     /// Disconnects a frontend from the store until healed. Both ends notice.
     pub fn cut(&mut self, name: &str) {
         self.front(name).cut = true;

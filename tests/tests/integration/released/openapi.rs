@@ -19,6 +19,12 @@ const IGNORED: [&str; 7] = [
     "x-rpcs",
 ];
 
+/// Deliberate changes since the previous release: where they are, and the words of their upgrade step.
+const ANNOUNCED: [(&[&str], &str); 1] = [(
+    &[" properties t1 ", " properties t2 "],
+    "Before you write `t1` or `t2` as a duration",
+)];
+
 /// Adds a line for each value in a document, such as `paths /v1/hosts get parameters query:link required false`.
 fn flatten(path: &str, value: &Value, lines: &mut BTreeSet<String>) {
     match value {
@@ -102,12 +108,22 @@ fn breaking_changes(old: &Value, new: &Value) -> Vec<String> {
     changes
 }
 
+/// Whether the changelog has an upgrade step for this change.
+fn is_announced(change: &str) -> bool {
+    const CHANGELOG: &str = include_str!("../../../../CHANGELOG.md");
+
+    ANNOUNCED.iter().any(|(places, step)| {
+        CHANGELOG.contains(step) && places.iter().any(|place| change.contains(place))
+    })
+}
+
 #[test]
 fn http_api_is_backward_compatible() {
     let site = Site::start_with(1, |_| {});
     let current = site.client("viewer").get("/v1/openapi.json").expect(200);
     for file in released_files("openapi.json.gz") {
-        let changes = breaking_changes(&parse_gzip(&file), &current);
+        let mut changes = breaking_changes(&parse_gzip(&file), &current);
+        changes.retain(|change| !is_announced(change));
         assert!(changes.is_empty(), "{}: {changes:#?}", file.display());
     }
 }

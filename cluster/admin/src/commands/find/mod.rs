@@ -186,5 +186,33 @@ fn format_leases(leases: &[(&v1::LeaseInfo, &v1::SearchResult)]) -> String {
             format!("{}{partial}", result.matched_by),
         ]);
     }
-    text(&rows)
+
+    let declined = leases
+        .iter()
+        .map(|(info, _)| *info)
+        .filter(|info| info.declined);
+    text(&rows) + &explain_declines(declined)
+}
+
+/// A paragraph about the first declined address, if there is one.
+fn explain_declines<'l>(mut declined: impl Iterator<Item = &'l v1::LeaseInfo>) -> String {
+    let Some(first) = declined.next() else {
+        return String::new();
+    };
+
+    let address = ClientLease::from(first).address;
+    let others = match declined.count() {
+        0 => String::new(),
+        count => format!(" and {count} more"),
+    };
+    let mut paragraph = format!(
+        "\n\nThe client sent a Decline for {address}{others}, because something else on the link answers for it."
+    );
+    if first.quarantine_until_ms > 0 {
+        paragraph += &format!(
+            "\nIts quarantine ends {}. To end it now, run `leasehold lease unquarantine {address}`.",
+            super::pools::when(first.quarantine_until_ms, first.cluster_time_ms)
+        );
+    }
+    paragraph
 }

@@ -33,7 +33,7 @@ pub(crate) enum QuarantineAction {
     },
     /// Release a quarantined or declined address from quarantine.
     ///
-    /// If the old lease has not expired yet, the address stays quarantined until it does.
+    /// Unless its client declined it, the address stays quarantined until the old lease has expired.
     Unquarantine {
         /// Leased address or delegated prefix.
         #[arg(value_parser = parse_lease)]

@@ -295,6 +295,8 @@ pub(super) struct RelationshipText {
     /// `None` until the store has generated the DUID.
     #[serde(skip_serializing_if = "Option::is_none")]
     server_duid: Option<String>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    former_server_duids: Vec<String>,
     primary: String,
     #[serde(skip_serializing_if = "String::is_empty")]
     secondary: String,
@@ -309,6 +311,9 @@ impl RelationshipText {
             values: KeyValues::new(RELATIONSHIP, &mut wire),
             name: wire.name,
             server_duid: (!wire.server_duid.is_empty()).then(|| colon_hex(&wire.server_duid)),
+            former_server_duids: Vec::from_iter(
+                wire.former_server_duids.iter().map(|duid| colon_hex(duid)),
+            ),
             primary: wire.primary,
             secondary: wire.secondary,
             pools: wire.pools,

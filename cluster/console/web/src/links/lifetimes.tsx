@@ -8,8 +8,8 @@ export type Lifetimes = Record<string, string | number>;
 const FIELDS = [
   { key: "preferred", poolKey: "preferred_lifetime", label: "Preferred lifetime", example: "12h" },
   { key: "valid", poolKey: "valid_lifetime", label: "Valid lifetime", example: "1d" },
-  { key: "t1", poolKey: "t1", label: "Renew time (T1)", example: "0.5" },
-  { key: "t2", poolKey: "t2", label: "Rebind time (T2)", example: "0.8" },
+  { key: "t1", poolKey: "t1", label: "Renew time (T1)", example: "6h or 0.5" },
+  { key: "t2", poolKey: "t2", label: "Rebind time (T2)", example: "10h or 0.8" },
 ];
 
 export function LifetimeFields({ lifetimes = {}, pools = [] }: { lifetimes?: Lifetimes; pools?: ConfiguredPool[] }) {

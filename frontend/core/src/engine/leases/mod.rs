@@ -35,6 +35,7 @@ mod shared_lines;
 mod snapshot;
 mod status;
 mod table;
+mod taken;
 mod usage;
 
 #[cfg(test)]

@@ -2,6 +2,7 @@
 
 use super::api::IaRef;
 use super::ranges::SpecialAddresses;
+use super::taken::TakenAddresses;
 use leasehold_model::network::{Limits, Link, Network};
 use leasehold_model::pool::Pool;
 use leasehold_proto::types::{FrontendId, LinkId, PoolId, Prefix, RelationshipId};
@@ -149,9 +150,13 @@ impl OwnNetwork {
             .filter_map(|position| pools.get(*position))
     }
 
-    pub(super) fn special_addresses(&self, pool: &Pool) -> SpecialAddresses {
+    pub(super) fn special_addresses(
+        &self,
+        pool: &Pool,
+        taken: &TakenAddresses,
+    ) -> SpecialAddresses {
         let on_link = self.link(pool.link).map_or(&[][..], |link| &link.prefixes);
-        SpecialAddresses::of(pool, on_link)
+        SpecialAddresses::of(pool, on_link, taken)
     }
 
     /// Whether this pool is configured and includes this prefix.

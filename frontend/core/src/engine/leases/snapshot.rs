@@ -234,7 +234,9 @@ impl Source<'_> {
                 .network
                 .pools_at(record.prefix())
                 .any(|pool| pool.link != binding.link);
-            let confirmation = if kind == UpdateKind::Release || has_moved {
+            // Until the session reads the end of a lease, its address can pass to nobody else (R2).
+            let may_be_freed = kind == UpdateKind::Release && !record.is_release_unreported();
+            let confirmation = if may_be_freed || has_moved {
                 Confirmation::Outdated
             } else {
                 self.confirmation(at, record)

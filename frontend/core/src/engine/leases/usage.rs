@@ -3,7 +3,6 @@
 //! Small pools are counted slot by slot; larger ones use the result of the last scan. The store may grant nothing
 //! even if a pool is not full, because its free addresses can be in closed ranges or the partner's.
 
-use super::ranges::SpecialAddresses;
 use super::scan::Scanner;
 use super::session::Session;
 use super::table::LeaseTable;
@@ -60,12 +59,7 @@ pub(super) fn usage_of(
         });
     }
 
-    let on_link = table
-        .network()
-        .network()?
-        .link(pool.link)
-        .map_or(&[][..], |link| &link.prefixes);
-    let special = SpecialAddresses::of(pool, on_link);
+    let special = table.special_addresses(pool);
     let slots = (0..=last).map(|slot| pool.geometry.prefix_at(slot));
 
     let mut usage = PoolUsage {

@@ -140,6 +140,7 @@ pub fn expand(
             id: 0,
             name,
             server_duid: Vec::new(),
+            former_server_duids: Vec::new(),
             primary: partners.primary,
             secondary: partners.secondary.unwrap_or_default(),
             pools,

@@ -8,6 +8,7 @@ use crate::network::error::Item;
 use leasehold_proto::convert;
 use leasehold_proto::lifetimes::LifetimeHint;
 use leasehold_proto::time::Lifetime;
+use leasehold_proto::timers::TimerSettings;
 use leasehold_proto::v1::{self, ClientField};
 use std::collections::BTreeSet;
 
@@ -57,8 +58,12 @@ pub(super) fn check_classes(c: &mut Checker, wire: &v1::Network) -> Vec<Class> {
         let lifetimes = LifetimeHint {
             preferred: lifetime(configured.preferred_secs),
             valid: lifetime(configured.valid_secs),
+            timers: TimerSettings::from_wire(&configured),
             is_limit: false,
         };
+        if let Some((t1, t2)) = lifetimes.timers.t1.zip(lifetimes.timers.t2) {
+            super::lifetimes::check_timers(c, item, t1, t2);
+        }
 
         let preference = class
             .preference

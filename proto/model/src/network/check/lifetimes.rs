@@ -5,7 +5,7 @@
 
 use super::checker::Checker;
 use crate::network::error::{Item, NetworkError};
-use leasehold_proto::lifetimes::Timers;
+use leasehold_proto::timers::{T1_PERMILLE, T2_PERMILLE, Timer, TimerSettings};
 use leasehold_proto::v1;
 use std::collections::BTreeMap;
 
@@ -177,16 +177,10 @@ pub(super) fn check_pool(c: &mut Checker, item: Item, tables: &Tables<'_>, p: &v
         c.fail(item, "valid_lifetime", message);
     }
 
-    let timers = Timers::from_permille(lifetimes.t1_permille, lifetimes.t2_permille);
-    if timers.t1_permille > timers.t2_permille || timers.t2_permille > 1000 {
-        let t1 = f64::from(timers.t1_permille) / 1000.0;
-        let t2 = f64::from(timers.t2_permille) / 1000.0;
-        let message = format!(
-            "must not exceed `t2`, and `t2` must not exceed 1 (the whole preferred lifetime): `t1` is \
-             {t1}, `t2` is {t2}"
-        );
-        c.fail(item, "t1", message);
-    }
+    let TimerSettings { t1, t2 } = TimerSettings::from_wire(&lifetimes);
+    let t1 = t1.unwrap_or(Timer::Permille(T1_PERMILLE));
+    let t2 = t2.unwrap_or(Timer::Permille(T2_PERMILLE));
+    check_timers(c, item, t1, t2);
 
     if lifetimes.valid_min_secs != 0 && lifetimes.valid_min_secs < VALID_SECS_MIN {
         let actual = tables.describe(p, VALID_MIN);
@@ -196,6 +190,25 @@ pub(super) fn check_pool(c: &mut Checker, item: Item, tables: &Tables<'_>, p: &v
             format!("must be at least {VALID_SECS_MIN}s, but is {actual}"),
         );
     }
+}
+
+/// A fraction and a duration have no order until a lease has a lifetime.
+pub(super) fn check_timers(c: &mut Checker, item: Item, t1: Timer, t2: Timer) {
+    let message = match (t1, t2) {
+        (Timer::Permille(t1), Timer::Permille(t2)) if t1 > t2 || t2 > 1000 => {
+            let [t1, t2] = [t1, t2].map(|permille| f64::from(permille) / 1000.0);
+            format!(
+                "must not exceed `t2`, and `t2` must not exceed 1 (the whole preferred lifetime): `t1` is \
+                 {t1}, `t2` is {t2}"
+            )
+        }
+        (Timer::Fixed(t1), Timer::Fixed(t2)) if t1 > t2 => {
+            let [t1, t2] = [t1.to_wire(), t2.to_wire()];
+            format!("must not exceed `t2`: `t1` is {t1}s, `t2` is {t2}s")
+        }
+        _ => return,
+    };
+    c.fail(item, "t1", message);
 }
 
 /// Checks each table, whether or not a pool inherits from it.

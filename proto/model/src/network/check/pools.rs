@@ -12,8 +12,8 @@ use crate::network::model::Link;
 use crate::options::stored_options;
 use crate::pool::{Exclude, Geometry, Pool};
 use leasehold_proto::convert;
-use leasehold_proto::lifetimes::Timers;
 use leasehold_proto::time::Lifetime;
+use leasehold_proto::timers::TimerSettings;
 use leasehold_proto::types::{FrontendId, IaKind, LinkId, PoolId, RelationshipId};
 use leasehold_proto::v1;
 use std::collections::{BTreeMap, BTreeSet};
@@ -170,7 +170,7 @@ fn pool(
             lifetimes.valid_min_secs,
             lifetimes.valid_max_secs,
         ),
-        timers: Timers::from_permille(lifetimes.t1_permille, lifetimes.t2_permille),
+        timers: TimerSettings::from_wire(&lifetimes),
         options: stored_options(wire.options.as_ref()),
         classes: wire.classes.clone(),
         reserve_permille: match wire.reserve_permille {

@@ -76,6 +76,7 @@ pub(super) fn check_relationships(
             0
         });
         check_unique_duid(c, item, r, &mut duids);
+        let former_server_duids = former_server_duids(c, item, r, &mut duids);
 
         // Use a placeholder if there is no server DUID yet. The store generates one and validates again.
         let duid_bytes: &[u8] = if r.server_duid.is_empty() {
@@ -88,6 +89,7 @@ pub(super) fn check_relationships(
                 id,
                 name: r.name.clone(),
                 server_duid,
+                former_server_duids,
                 primary,
                 secondary,
                 pools,
@@ -117,6 +119,40 @@ pub(super) fn check_unique_duid<'w>(
             "already used by another relationship; each needs a unique server DUID",
         );
     }
+}
+
+fn former_server_duids<'w>(
+    c: &mut Checker,
+    item: Item,
+    relationship: &'w v1::Relationship,
+    seen: &mut BTreeSet<&'w [u8]>,
+) -> Vec<Duid> {
+    const FIELD: &str = "former_server_duids";
+    /// They are compared with each message that names another server.
+    const DUIDS_MAX: usize = 16;
+
+    if relationship.former_server_duids.len() > DUIDS_MAX {
+        c.fail(
+            item,
+            FIELD,
+            format!("too many DUIDs (the limit is {DUIDS_MAX})"),
+        );
+        return Vec::new();
+    }
+
+    let mut duids = Vec::new();
+    for bytes in &relationship.former_server_duids {
+        match Duid::new(bytes) {
+            Ok(duid) if seen.insert(bytes) => duids.push(duid),
+            Ok(duid) => c.fail(
+                item,
+                FIELD,
+                format!("{duid} is already in use; list each server DUID once"),
+            ),
+            Err(error) => c.fail(item, FIELD, error.to_string()),
+        }
+    }
+    duids
 }
 
 fn frontend(c: &mut Checker, item: Item, field: &'static str, name: &str) -> Option<FrontendId> {

@@ -149,7 +149,7 @@ fn class_lifetimes_are_clamped_to_pool_bounds() {
         pool.desired(LifetimeHint {
             preferred: preferred.map(secs),
             valid: valid.map(secs),
-            is_limit: false,
+            ..LifetimeHint::default()
         })
     };
     assert_eq!(desired(None, None), (secs(1000), secs(2000)));
@@ -173,7 +173,7 @@ fn pool_without_bounds_ignores_class_lifetimes() {
     let hint = LifetimeHint {
         preferred: Some(secs(1)),
         valid: Some(secs(u32::MAX)),
-        is_limit: false,
+        ..LifetimeHint::default()
     };
     assert_eq!(pool.desired(hint), (pool.preferred, pool.valid));
 }

@@ -242,6 +242,7 @@ impl From<&Liveness> for v1::PartnerLiveness {
                 .map(|relay| relay.to_be_bytes().to_vec())
                 .collect(),
             relays_known: l.relays_seen.is_some(),
+            addresses: Vec::from_iter(l.addresses.iter().map(|own| own.to_be_bytes().to_vec())),
         }
     }
 }
@@ -261,6 +262,11 @@ impl TryFrom<&v1::PartnerLiveness> for Liveness {
             live: l.live,
             links_down: l.links_down.iter().map(|link| LinkId(*link)).collect(),
             relays_seen: l.relays_known.then_some(relays),
+            addresses: l
+                .addresses
+                .iter()
+                .map(|own| address(own, "address"))
+                .collect::<Result<_, _>>()?,
         })
     }
 }

@@ -2,6 +2,7 @@
 
 use super::inquiry::inquiry_as_lookup;
 use crate::host::HostKey;
+use crate::session::ADDRESSES_MAX;
 use crate::session::{
     FRONTEND_LEVEL, HOST_KEYS_MAX, Handover, Heartbeat, Hello, HostProof, LinkReport,
     PROTOCOL_VERSION, Predecessor, PreviousSession, RangeRequest, SessionBatch, ToStore,
@@ -269,6 +270,7 @@ impl From<&Heartbeat> for v1::Heartbeat {
             network_version: h.network_version,
             dirty_leases: h.dirty_leases,
             interfaces: h.interfaces.clone(),
+            addresses: Vec::from_iter(h.addresses.iter().map(|own| own.to_be_bytes().to_vec())),
             relays_heard: h
                 .relays_seen
                 .iter()
@@ -298,6 +300,12 @@ impl TryFrom<&v1::Heartbeat> for Heartbeat {
             network_version: h.network_version,
             dirty_leases: h.dirty_leases,
             interfaces: h.interfaces.clone(),
+            addresses: h
+                .addresses
+                .iter()
+                .take(ADDRESSES_MAX)
+                .map(|own| address(own, "address"))
+                .collect::<Result<_, _>>()?,
             relays_seen: h
                 .relays_heard
                 .iter()

@@ -3,10 +3,12 @@
 //! The order of the steps is part of the log format. Changing it requires a new version in `format`.
 
 use super::Machine;
+use crate::machine::command::QuarantineAction;
 use crate::machine::command::{Command, CommandBatch, JournalOffer};
 use crate::machine::format::Format;
 use crate::machine::outcome::{Applied, Audience, Change, Outcome};
 use crate::machine::prepared::ParsedNetworks;
+use crate::machine::rules::hosts::fixed_leases::lift_decline;
 use crate::machine::rules::hosts::{edit, fixed_leases, replace};
 use crate::machine::rules::import::{self, Import, import_result};
 use crate::machine::rules::leases::{conflicts, quarantine, update};
@@ -274,6 +276,13 @@ impl Machine {
             Command::RecordCalls(records) => self
                 .audit
                 .record(records, self.cluster.successor_since_unix_ms),
+            Command::Quarantine(request)
+                if request.action == QuarantineAction::Lift
+                    && self.cluster.format.declines_end_promises()
+                    && lift_decline(&mut self.host_writer(), request.prefix, out) =>
+            {
+                Outcome::Quarantined(true)
+            }
             Command::Quarantine(request) => {
                 quarantine::apply_request(&mut self.lease_writer(), request, out)
             }

@@ -510,6 +510,12 @@ impl Machine {
             .then(|| lease_deadline(&self.cluster, &self.pools, &self.leases, prefix))
     }
 
+    /// Whether a lease is in quarantine because of its client, rather than an operator.
+    #[must_use]
+    pub fn is_declined(&self, lease: &Lease) -> bool {
+        lease.state == LeaseState::Abandoned && !self.leases.quarantines.contains_key(&lease.prefix)
+    }
+
     /// The zones with pending updates.
     pub fn pending_zones(&self) -> impl Iterator<Item = &str> {
         self.dns.queues().keys().map(String::as_str)

@@ -14,6 +14,7 @@ use crate::machine::tables::{
 };
 use leasehold_model::host::HostEvent;
 use leasehold_model::network::Network;
+use leasehold_model::network::names::FLAG_RETURNED;
 use leasehold_model::network::names::{FLAG_S, is_within};
 use leasehold_model::session::StoreEvent;
 use leasehold_proto::convert;
@@ -101,6 +102,23 @@ pub(crate) fn is_unconfirmed(
         .map(|reserved| reserved.confirmation)
         .or_else(|| Some(leases.packed(prefix)?.confirmation));
     confirmation.is_some_and(|confirmation| !confirmation.is_confirmed())
+}
+
+/// Whether a client has been heard on each of two links since it arrived on the other.
+fn are_used_together(one: &Lease, other: &Lease) -> bool {
+    let arrived = |lease: &Lease| {
+        let name = lease.extra.as_ref().and_then(|extra| extra.name());
+        if name.is_some_and(|name| name.has_flag(FLAG_RETURNED)) {
+            lease.client_last_contact
+        } else {
+            lease.state_since.min(lease.client_last_contact)
+        }
+    };
+
+    one.binding.duid == other.binding.duid
+        && one.binding.link != other.binding.link
+        && arrived(one) <= other.client_last_contact
+        && arrived(other) <= one.client_last_contact
 }
 
 fn is_denied(row: &NameRow) -> bool {
@@ -235,6 +253,7 @@ impl NameWriter<'_> {
     ///
     /// Among the leases of one IA on any link, and those of one host under different DUIDs, only the most recently
     /// assigned or extended keep the name. The client has left the others, although they remain until they expire.
+    /// A client that renews on one link after arriving on another uses both, as a machine with two VLANs may.
     /// However, a fixed lease outranks the pool leases of other DUIDs on its link, such as a second device on a port.
     fn stale_addresses(&self, lease: &Lease, row: &NameRow) -> Option<Vec<u128>> {
         let siblings = self
@@ -263,6 +282,10 @@ impl NameWriter<'_> {
         }
 
         for other in same_ia.chain(same_host.into_iter().filter_map(|at| self.held(at))) {
+            if self.cluster.format.names_span_links() && are_used_together(lease, &other) {
+                continue;
+            }
+
             let is_neighbour = other.binding.duid != lease.binding.duid
                 && other.binding.link == lease.binding.link;
             let rank = |lease: &Lease| {

@@ -3,8 +3,11 @@
 use super::fixture::{Fixture, MCLT_SECS, address, network};
 use super::restore::{restore_with, wait_secs};
 use crate::machine::{Command, RestoreOptions};
+use leasehold_model::network::names::{FLAG_RETURNED, FLAG_S};
+use leasehold_model::session::RangeRequest;
 use leasehold_proto::lease::{LeaseExtra, LeaseState, LeaseUpdate, UpdateKind};
 use leasehold_proto::types::Epoch;
+use leasehold_proto::types::Prefix;
 use leasehold_proto::v1::UpdateState::{self, Done, Refused, Taken};
 use leasehold_proto::v1::{self, NameUpdates};
 use std::ops::Bound;
@@ -542,4 +545,58 @@ fn restored_names_are_sent_again_and_unknown_ones_are_stray_only_after_the_wait(
     assert_eq!(strays(&fx), [false; 3]);
     fx.advance(wait_secs());
     assert_eq!(strays(&fx), [true, true, false]);
+}
+
+#[test]
+fn a_client_that_renews_on_two_links_has_its_name_on_both() {
+    let mut network = with_zones();
+    let other = crate::machine::tests::fixture::bits("2001:db8:2::21");
+    network.links.push(v1::Link {
+        name: "other".into(),
+        prefixes: vec![Prefix::containing(other, 64).unwrap().into()],
+        ..Default::default()
+    });
+    network.pools.push(v1::Pool {
+        name: "other".into(),
+        link: "other".into(),
+        first: other.to_be_bytes().to_vec(),
+        last: other.to_be_bytes().to_vec(),
+        ..network.pools[0].clone()
+    });
+    network.relationships[0].pools.push("other".into());
+
+    let mut fx = Fixture::new();
+    fx.configure(&network);
+    let a = fx.open("a");
+    let pools = fx.machine.network().unwrap().pools.clone();
+    let mut batch = fx.batch(a);
+    batch.requests = pools
+        .iter()
+        .map(|pool| RangeRequest::new(pool.id, 4))
+        .collect();
+    fx.send(batch);
+
+    let mut contact = |at: usize, flags: u8| {
+        fx.wait(1);
+        let name = v1::NameState {
+            fqdn: "pc.lab".into(),
+            flags: flags.into(),
+            dns_state: v1::NameState::FROM_CLIENT,
+        };
+        let mut update = fx.update(UpdateKind::Promise, pools[at].geometry.prefix_at(0), 1);
+        (update.pool, update.binding.link) = (pools[at].id, pools[at].link);
+        update.extra = Some(LeaseExtra::new(None, false, Some(&name)));
+        fx.report(a, update).unwrap();
+        fx.published()
+    };
+
+    assert_eq!(contact(0, FLAG_S), "pc.lab 10");
+    assert_eq!(contact(1, FLAG_S), "pc.lab 21");
+    for at in [0, 1, 0] {
+        assert_eq!(contact(at, FLAG_S), "pc.lab 10, pc.lab 21");
+    }
+
+    // A laptop moves, and stays.
+    assert_eq!(contact(1, FLAG_S | FLAG_RETURNED), "pc.lab 21");
+    assert_eq!(contact(1, FLAG_S), "pc.lab 21");
 }

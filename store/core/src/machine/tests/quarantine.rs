@@ -93,11 +93,8 @@ fn operator_can_lift_infinite_and_decline_quarantines() {
     )
     .unwrap();
     assert!(quarantine(&mut fx, QuarantineAction::Lift, 2));
-    assert_eq!(
-        state_after(&mut fx, a, PROMISED_SECS - 10),
-        LeaseState::Abandoned
-    );
-    assert_eq!(state_after(&mut fx, a, PROMISED_SECS), LeaseState::Free);
+    // A client does not use an address that it has declined.
+    assert_eq!(state_after(&mut fx, a, 10), LeaseState::Free);
 }
 
 #[test]

@@ -295,6 +295,7 @@ impl World {
         change: impl FnOnce(&mut Heartbeat),
     ) {
         let mut heartbeat = Heartbeat {
+            addresses: Vec::new(),
             epoch,
             network_version: 1,
             dirty_leases: 3,

@@ -3,6 +3,7 @@
 //! their requirements.
 
 mod churn;
+mod declines;
 mod empty_store;
 mod fixed_leases;
 mod imported;
@@ -11,6 +12,7 @@ mod lifetimes;
 mod lines;
 mod lookalikes;
 mod lookups;
+mod rapid_commit;
 mod reconciliation;
 mod reserved_lines;
 mod returning;
@@ -19,6 +21,7 @@ mod slow_commits;
 mod split_brain;
 mod subscribers;
 mod survival;
+mod taken_addresses;
 mod unrecorded;
 
 use leasehold_frontend_core::codec::wire::msg;

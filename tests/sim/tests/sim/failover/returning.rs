@@ -177,3 +177,25 @@ fn only_the_owner_answers_a_request_just_after_a_partition() {
         [A]
     );
 }
+
+/// A superseded process may have given the lease back to its client, and hands nothing over.
+#[test]
+fn a_lease_whose_release_was_lost_with_the_store_is_not_withdrawn() {
+    let mut pair = Pair::serving(network(0, 16), &BOTH);
+    let mut router = Client::with_prefix(1);
+    let prefix = boot(&mut pair, &mut router);
+
+    let backup = pair.backup();
+    pair.set_store_up(false);
+    router.send(&mut pair, msg::RELEASE);
+    pair.advance(secs(3));
+    pair.restore(
+        backup,
+        leasehold_store_core::machine::RestoreOptions::default(),
+    );
+    pair.set_store_up(true);
+    pair.advance(secs(10));
+
+    router.leases = vec![(leasehold_proto::types::IaKind::Pd, prefix)];
+    super::assert_renews(&mut pair, &mut router);
+}

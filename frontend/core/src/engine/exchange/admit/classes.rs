@@ -239,6 +239,7 @@ pub(crate) fn lifetimes_of(
     for class in classes.iter().map(|at| &network.classes[*at].lifetimes) {
         lifetimes.preferred = lifetimes.preferred.or(class.preferred);
         lifetimes.valid = lifetimes.valid.or(class.valid);
+        lifetimes.timers = lifetimes.timers.or(class.timers);
     }
     lifetimes
 }

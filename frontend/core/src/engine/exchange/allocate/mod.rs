@@ -39,6 +39,10 @@ pub(super) fn plan_response(
     leases: &mut Leases,
     effects: &mut ReplyEffects,
 ) -> Outcome<Plan> {
+    if let Some(link_address) = cx.relay_address() {
+        leases.avoid_relay(link_address);
+    }
+
     let outcome = match cx.message.kind {
         MessageKind::Solicit => solicit::answer(cx, leases, effects),
         MessageKind::Request => request::answer(cx, leases, effects),

@@ -6,7 +6,9 @@ use super::plan::Plan;
 use crate::codec::wire::{msg, opt};
 use crate::codec::{IaKind, MessageKind};
 use crate::engine::leases::{IaRef, Leases};
-use leasehold_model::network::names::{FLAG_N, FLAG_O, FLAG_S, NAME_LEN_MAX, Names, is_within};
+use leasehold_model::network::names::{
+    FLAG_N, FLAG_O, FLAG_RETURNED, FLAG_S, NAME_LEN_MAX, Names, is_within,
+};
 use leasehold_model::options::encode_name;
 use leasehold_proto::lease::LeaseExtra;
 use leasehold_proto::time::Lifetime;
@@ -72,18 +74,17 @@ pub(crate) fn choose(cx: &Context<'_, '_>, plan: &Plan, by_rule: Option<&[u8]>) 
         .and_then(<[u8]>::split_first);
     let from_host = reserved_name(cx);
 
-    // A client that sends no Client FQDN is named only if the link updates DNS, and either the link
-    // has `unasked` or the client's host has a name.
-    if sent.is_none()
-        && !names
-            .is_some_and(|names| names.updates() && (names.config.unasked || from_host.is_some()))
-    {
+    // A client that sends no Client FQDN is named only for the DNS, or because it may be told its host's name.
+    let has_records =
+        names.is_some_and(|names| names.updates() && (names.config.unasked || from_host.is_some()));
+    let is_told = from_host.is_some() && gets_fqdn_option(cx);
+    if sent.is_none() && !has_records && !is_told {
         return None;
     }
 
     let requested = sent.map_or(FLAG_S, |(flags, _)| *flags);
-    let mut flags = updates_for(names, requested);
-
+    let sent_name = sent.map_or(&[][..], |(_, name)| name);
+    let mut flags = updates_for(names, requested, sent_name);
     let address = first_address(plan);
     let mut is_unchecked = false;
     let candidate = match (from_host, names) {
@@ -146,14 +147,17 @@ pub(crate) fn choose(cx: &Context<'_, '_>, plan: &Plan, by_rule: Option<&[u8]>) 
     })
 }
 
-/// S, N or neither, for a client with these flags (DN-03).
-fn updates_for(names: Option<&Names>, requested: u8) -> u8 {
+/// S, N or neither, for a client with these flags and this name (DN-03).
+fn updates_for(names: Option<&Names>, requested: u8, sent_name: &[u8]) -> u8 {
+    let is_qualified = || parse_name(sent_name).is_some_and(|name| name.text.contains('.'));
+
     match names.map(|names| names.config.update()).unwrap_or_default() {
         NameUpdates::Unspecified => FLAG_N,
         NameUpdates::Always => FLAG_S,
         _ if requested & FLAG_N != 0 => FLAG_N,
-        NameUpdates::Both => FLAG_S,
         NameUpdates::AsAsked => requested & FLAG_S,
+        NameUpdates::UnlessQualified if is_qualified() => requested & FLAG_S,
+        NameUpdates::Both | NameUpdates::UnlessQualified => FLAG_S,
     }
 }
 
@@ -250,18 +254,22 @@ fn generate(names: &Names, address: Prefix) -> Candidate {
     }
 }
 
-/// The Client FQDN option's data, only for a client that both sent and requested the option (DN-02).
-pub(crate) fn fqdn_option(cx: &Context<'_, '_>) -> Option<Vec<u8>> {
-    let name = cx.name.as_ref()?;
-    let is_requested = cx.message.oro.contains(opt::CLIENT_FQDN)
-        && cx
-            .message
-            .options
-            .first(opt::CLIENT_FQDN)
-            .is_some_and(|sent| !sent.is_empty());
-    if !is_requested {
-        return None;
+/// DN-02: whether the client has both sent and requested Client FQDN, or the one that the network lets suffice.
+fn gets_fqdn_option(cx: &Context<'_, '_>) -> bool {
+    let network = cx.topology.network().to_wire();
+    let is_requested = cx.message.oro.contains(opt::CLIENT_FQDN);
+    let sent = cx.message.options.first(opt::CLIENT_FQDN);
+
+    if sent.is_some_and(|sent| !sent.is_empty()) {
+        is_requested || network.name_if_sent
+    } else {
+        is_requested && network.name_if_requested
     }
+}
+
+/// The data of the Client FQDN option, if the client gets one.
+pub(crate) fn fqdn_option(cx: &Context<'_, '_>) -> Option<Vec<u8>> {
+    let name = cx.name.as_ref().filter(|_| gets_fqdn_option(cx))?;
 
     let mut data = vec![name.flags];
     data.extend(encode_name(&name.text).ok()?);
@@ -347,10 +355,12 @@ pub(crate) fn record_name(cx: &Context<'_, '_>, leases: &mut Leases, plan: &Plan
                 .and_then(|extra| extra.name())
                 .filter(|old| !old.is_cleared());
 
-            let is_kept = |old: &NameState| keeps_name(cx, old, name.as_ref());
-            if entry.extended && old != name && !old.as_ref().is_some_and(is_kept) {
-                // An update without a name would leave the old one in the store.
-                leases.rename(entry.prefix, &name.clone().unwrap_or_default());
+            if entry.extended {
+                let new = next_name(cx, old.as_ref(), name.as_ref());
+                if new != old {
+                    // An update without a name would leave the old one in the store.
+                    leases.rename(entry.prefix, &new.unwrap_or_default());
+                }
             } else if entry.valid == Lifetime::ZERO
                 && old.is_some_and(|old| !old.has_flag(FLAG_N))
                 && leases.may_rename(cx.now, cx.ia_ref(ia), entry.prefix)
@@ -359,6 +369,22 @@ pub(crate) fn record_name(cx: &Context<'_, '_>, leases: &mut Leases, plan: &Plan
             }
         }
     }
+}
+
+/// The name to record for a lease that has the name `old`, when this message yields `chosen`.
+fn next_name(
+    cx: &Context<'_, '_>,
+    old: Option<&NameState>,
+    chosen: Option<&NameState>,
+) -> Option<NameState> {
+    let kept = old.filter(|old| keeps_name(cx, old, chosen));
+    let mut name = kept.or(chosen)?.clone();
+
+    name.flags &= !u32::from(FLAG_RETURNED);
+    if old.is_some() && cx.message.kind != MessageKind::Renew && !name.has_flag(FLAG_N) {
+        name.flags |= u32::from(FLAG_RETURNED);
+    }
+    Some(name)
 }
 
 /// Whether a lease keeps its `old` name, although this message yields `new`. A client need not repeat its name when it

@@ -7,8 +7,8 @@ use super::outcome::{Outcome, Wait};
 use crate::codec::wire::{msg, status};
 use crate::codec::{Discard, Ia, IaKind, Timers};
 use crate::engine::leases::NoLease;
-use leasehold_proto::lifetimes::{self, t1_t2};
 use leasehold_proto::time::Lifetime;
+use leasehold_proto::timers;
 use leasehold_proto::types::Prefix;
 use smallvec::SmallVec;
 
@@ -79,14 +79,13 @@ pub(crate) struct LeaseEntry {
     pub(crate) extended: bool,
     /// Its pool is not configured, so it is not extended (PD-14).
     pub(crate) orphaned: bool,
-    /// T1 and T2 as fractions of the preferred lifetime.
-    pub(crate) timers: lifetimes::Timers,
+    pub(crate) timers: timers::Timers,
 }
 
 impl LeaseEntry {
     /// A lease that the client must stop using.
     pub(crate) fn withdrawn(prefix: Prefix) -> Self {
-        let timers = lifetimes::Timers::default();
+        let timers = timers::Timers::standard(Lifetime::ZERO);
         Self {
             prefix,
             preferred: Lifetime::ZERO,
@@ -409,8 +408,10 @@ impl Plan {
             .iter()
             .flat_map(|ia| &ia.entries)
             .filter(|entry| entry.extended);
-        let timers = entries.map(|entry| t1_t2(entry.preferred, entry.timers));
-        timers.reduce(|a, b| (a.0.min(b.0), a.1.min(b.1)))
+        let earliest = entries
+            .map(|entry| entry.timers)
+            .reduce(timers::Timers::earliest)?;
+        Some((earliest.t1, earliest.t2))
     }
 
     /// T1 and T2 for every IA that lists a lease: the earliest of all leases extended in the message (SV-207, SV-208).
@@ -465,7 +466,7 @@ mod tests {
             valid: Lifetime::from_wire(valid),
             extended,
             orphaned: false,
-            timers: lifetimes::Timers::default(),
+            timers: timers::Timers::standard(Lifetime::from_wire(preferred)),
         }
     }
 
@@ -510,17 +511,17 @@ mod tests {
     // Covers SV-207, SV-208.
     #[test]
     fn earliest_timers_win_across_different_fractions() {
-        let with = |preferred, t1_permille, t2_permille| LeaseEntry {
-            timers: lifetimes::Timers {
-                t1_permille,
-                t2_permille,
+        let with = |preferred, t1, t2| LeaseEntry {
+            timers: timers::Timers {
+                t1: Lifetime::from_wire(t1),
+                t2: Lifetime::from_wire(t2),
             },
             ..entry(preferred, 2000, true)
         };
         // The lease with the shorter lifetime has the later T1.
         let p = plan(vec![
             ia(IaKind::Na, &[with(1000, 250, 900)], IaOutcome::Listed),
-            ia(IaKind::Pd, &[with(800, 500, 600)], IaOutcome::Listed),
+            ia(IaKind::Pd, &[with(800, 400, 480)], IaOutcome::Listed),
         ]);
         assert_eq!(
             p.timers(),

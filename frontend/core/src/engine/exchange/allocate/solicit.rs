@@ -74,8 +74,8 @@ pub(super) fn answer(
     plan.into_outcome()
 }
 
-/// Whether Rapid Commit is safe. While this frontend is disconnected or taking over, its partner may answer the same
-/// clients, and each would get two leases. An Advertise assigns nothing, and needs neither the partner nor the store.
+/// Whether to use Rapid Commit. While this frontend is disconnected or taking over, its partner may answer the same
+/// clients, and a new one would get two leases. An Advertise assigns nothing, and needs neither the partner nor the store.
 fn may_rapid_commit(cx: &Context<'_, '_>, leases: &Leases) -> bool {
     // With redundant relays, only another relay's copy of this message may show that the subscriber's line has a lease.
     // Copies are normally held and compared, but only one of them waits for a lookup in an outside system.
@@ -85,23 +85,19 @@ fn may_rapid_commit(cx: &Context<'_, '_>, leases: &Leases) -> bool {
         return false;
     }
 
-    // This frontend is taking the client over, and leaves new leases to the partner. Existing ones are safe to commit.
-    if cx.partner_assigns {
-        return cx
-            .message
-            .ias
-            .iter()
-            .all(|ia| leases.records().has_lease(cx.ia_ref(ia)));
-    }
-
     // Without the store, partners cannot tell which of them answers. That does not matter if a message reaches only
     // one of them, as `Answering::Any` assumes, or if there is no partner.
-    leases.session().is_connected()
+    let session = leases.session();
+    let answers_alone = session.is_connected()
         || cx.relationship.answering == Answering::Any
-        || cx
-            .relationship
-            .partner_of(leases.session().frontend())
-            .is_none()
+        || cx.relationship.partner_of(session.frontend()).is_none();
+    if answers_alone && !cx.partner_assigns {
+        return true;
+    }
+
+    // A client that keeps soliciting may know only Rapid Commit. Two leases are better for it than none (R9).
+    let has_lease = |ia| leases.records().has_lease(cx.ia_ref(ia));
+    cx.is_retransmission || cx.message.ias.iter().all(has_lease)
 }
 
 /// Offers what a Request would assign, without recording it. `offer` searches for a new lease.

@@ -38,7 +38,7 @@ pub(crate) struct LocalNetwork {
     /// The indexes for the next network, if the shell has built them.
     pub(crate) prepared: Option<PreparedNetwork>,
     /// The link that each interface serves, by kernel index.
-    served: Vec<(u32, LinkAt)>,
+    served: BTreeMap<u32, LinkAt>,
     /// Whether a class, an option or a lookup may depend on the link-layer address.
     pub(crate) reads_link_layer: bool,
 }
@@ -96,11 +96,15 @@ impl LocalNetwork {
         &self.interfaces
     }
 
+    /// `None` if the interface is not in the node file.
+    pub(crate) fn interface(&self, interface_index: u32) -> Option<&Interface> {
+        Some(&self.interfaces[*self.positions.get(&interface_index)?])
+    }
+
     /// The name of an interface. Empty if it is not in the node file.
     pub(crate) fn name_of(&self, interface_index: u32) -> &str {
-        self.positions
-            .get(&interface_index)
-            .map_or("", |position| &self.interfaces[*position].name)
+        self.interface(interface_index)
+            .map_or("", |interface| &interface.name)
     }
 
     /// `None` until the first configuration arrives.
@@ -112,15 +116,12 @@ impl LocalNetwork {
     pub(crate) fn interface_of(&self, link: LinkAt) -> Option<u32> {
         self.served
             .iter()
-            .find(|(_, serves)| *serves == link)
+            .find(|(_, serves)| **serves == link)
             .map(|(index, _)| *index)
     }
 
     /// The link that an interface serves.
     pub(crate) fn link_of(&self, interface_index: u32) -> Option<LinkAt> {
-        self.served
-            .iter()
-            .find(|(index, _)| *index == interface_index)
-            .map(|(_, link)| *link)
+        self.served.get(&interface_index).copied()
     }
 }

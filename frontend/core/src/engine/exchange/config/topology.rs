@@ -160,7 +160,7 @@ impl Topology {
         self.own
             .iter()
             .copied()
-            .find(|at| self.relationship(*at).server_duid.as_bytes() == server_duid)
+            .find(|at| self.relationship(*at).answers_to(server_duid))
     }
 
     /// Whether this frontend is a partner of a relationship.

@@ -346,6 +346,9 @@ impl<'e> Handler<'e> {
         }
 
         let to = encode::reply_to(packet, relay);
+        if relay.is_some() && cx.link.reconfigure {
+            self.exchange.reconfigures.record_relay(to);
+        }
 
         // If too many Replies are pending already, this one is sent without waiting.
         if let Some(wait) = effects.commit_wait() {

@@ -8,6 +8,7 @@ use super::Handler;
 use crate::codec::wire::CLIENT_PORT;
 use crate::codec::{RelayChain, Writer, encode_relay_reply};
 use crate::engine::exchange::config::topology::{LinkAndServer, Topology};
+use crate::engine::exchange::reconfigure::Reconfigures;
 use crate::engine::exchange::reconfigure::clients::Target;
 use crate::engine::exchange::reconfigure::key_of_client;
 use crate::engine::exchange::reconfigure::rkap::write_reconfigure;
@@ -260,7 +261,7 @@ impl Handler<'_> {
         let Some(relay) = acceptor.extra.relay() else {
             return SendOutcome::Cancelled;
         };
-        let Some(to) = destination(relay, interface) else {
+        let Some(to) = destination(relay, interface, &self.exchange.reconfigures) else {
             return SendOutcome::Cancelled;
         };
 
@@ -300,7 +301,11 @@ fn location_of<'t>(topology: &'t Topology, acceptor: &Acceptor<'_>) -> Option<Li
 }
 
 /// Where a Reconfigure is sent. `None` if the address is link-local and no interface serves its link.
-fn destination(relay: RelayData<'_>, interface: Option<u32>) -> Option<ReplyTo> {
+fn destination(
+    relay: RelayData<'_>,
+    interface: Option<u32>,
+    reconfigures: &Reconfigures,
+) -> Option<ReplyTo> {
     let (address, port) = match relay.relay_source {
         Some(outermost) => outermost,
         None if relay.relay_chain.is_empty() => (relay.peer_address, CLIENT_PORT),
@@ -308,6 +313,13 @@ fn destination(relay: RelayData<'_>, interface: Option<u32>) -> Option<ReplyTo> 
         None => return None,
     };
 
+    // The same link-local address can be on several interfaces, so the link's own one comes first.
+    let is_on_link = address.is_unicast_link_local() && interface.is_some();
+    if let Some(last) = reconfigures.relays.get(&address)
+        && (!is_on_link || interface == Some(last.heard_on))
+    {
+        return Some(ReplyTo { port, ..*last });
+    }
     if address.is_unicast_link_local() && interface.is_none() {
         return None;
     }
@@ -324,6 +336,7 @@ fn destination(relay: RelayData<'_>, interface: Option<u32>) -> Option<ReplyTo> 
         address,
         port,
         interface_index,
+        heard_on: interface.unwrap_or_default(),
         source: None,
     })
 }

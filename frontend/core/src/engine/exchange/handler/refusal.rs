@@ -185,12 +185,8 @@ impl<'e> Handler<'e> {
 
     fn is_unlisted_relay(&self, packet: &Packet<'_>) -> bool {
         self.local.topology().is_some_and(|topology| {
-            relays::check(
-                topology.network(),
-                self.local.interfaces(),
-                self.leases,
-                packet,
-            ) == Err(RelayRefusal::UnlistedRelay)
+            relays::check(topology.network(), self.local, self.leases, packet)
+                == Err(RelayRefusal::UnlistedRelay)
         })
     }
 
@@ -229,12 +225,7 @@ impl<'e> Handler<'e> {
             lacks_prefix |= ia.kind == IaKind::Pd;
         }
 
-        // A client that had received the first offer would have sent a Request. Its Request removes the record.
-        if first.is_none()
-            && cx.is_retransmission
-            && plan.message_type == msg::ADVERTISE
-            && partly_served
-        {
+        if first.is_none() && partly_served && is_repeated_offer(cx, plan) {
             first = Some(Reason::OfferNotTaken);
             partly_served = false;
             lacks_address = cx.message.ias_of(IaKind::Na).next().is_some();
@@ -302,6 +293,11 @@ impl<'e> Handler<'e> {
             let _ = write!(subject, "{separator}{key} = {max}");
         }
     }
+}
+
+/// A client that had received the first offer would have sent a Request, which removes its record.
+fn is_repeated_offer(cx: &Context<'_, '_>, plan: &Plan) -> bool {
+    cx.is_retransmission && plan.message_type == msg::ADVERTISE
 }
 
 fn reason_for_ia(cx: &Context<'_, '_>, ia: &IaAnswer) -> Reason {

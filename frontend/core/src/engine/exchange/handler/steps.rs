@@ -213,7 +213,7 @@ impl<'e> Handler<'e> {
         let topology = local.topology().ok_or(Discard::NoConfiguration)?;
 
         if relay.is_some() {
-            relays::check(topology.network(), local.interfaces(), self.leases, packet)
+            relays::check(topology.network(), local, self.leases, packet)
                 .map_err(|_| Discard::RelayNotAllowed)?;
             // Count only accepted relays: this count marks the relay as seen here, which the partner uses to select
             // the responder.

@@ -16,6 +16,7 @@ pub(super) mod rkap;
 
 use crate::codec::wire::{msg, opt};
 use crate::codec::{ClientMessage, EncodeError, MessageKind, Writer};
+use crate::engine::packet::ReplyTo;
 use clients::{Clients, Target};
 use hashbrown::HashSet;
 use leasehold_model::network::{Link, Relationship};
@@ -24,12 +25,16 @@ use leasehold_proto::time::{ClusterTime, LocalTime};
 use leasehold_proto::types::{Epoch, LinkId, RelationshipId};
 use rkap::{ClientKey, Keys};
 use siphasher::sip::SipHasher13;
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::hash::Hasher as _;
+use std::net::Ipv6Addr;
 use std::sync::Arc;
 
 /// Maximum number of queued requests.
 const REQUESTS_MAX: usize = 64;
+
+/// Source addresses can be spoofed.
+const RELAYS_MAX: usize = 16_384;
 
 /// A request and the progress of its scan over the records.
 #[derive(Debug)]
@@ -58,6 +63,9 @@ pub(super) struct Reconfigures {
     pub(super) next_step: LocalTime,
     /// Buffer in which a message is written and signed.
     pub(super) scratch: Vec<u8>,
+    /// How each relay was last answered. A relay may drop messages from any other address than the one that it sends
+    /// to. Partners have different addresses, so a lease cannot record that.
+    pub(super) relays: BTreeMap<Ipv6Addr, ReplyTo>,
 }
 
 impl Reconfigures {
@@ -66,6 +74,12 @@ impl Reconfigures {
         self.keys = Some(Keys::new(secret));
         self.is_secret_replaced = secret.generation() > 0;
         self.requests_seen = requests.unwrap_or(self.requests_seen);
+    }
+
+    pub(super) fn record_relay(&mut self, to: ReplyTo) {
+        if self.relays.len() < RELAYS_MAX || self.relays.contains_key(&to.address) {
+            self.relays.insert(to.address, to);
+        }
     }
 
     /// Queues a request. Returns false if the queue is full. `epoch` is the session for which record indexes are

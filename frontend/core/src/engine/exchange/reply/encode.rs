@@ -108,6 +108,7 @@ pub(crate) fn reply_to(packet: &Packet<'_>, relay: Option<&RelayChain<'_>>) -> R
         } else {
             0
         },
+        heard_on: packet.interface_index,
         source: (!packet.destination.is_multicast()).then_some(packet.destination),
     }
 }
@@ -123,7 +124,15 @@ fn write_message(
     if let Some(client_id) = cx.message.client_id {
         out.option(opt::CLIENT_ID, client_id)?;
     }
-    out.option(opt::SERVER_ID, cx.relationship.server_duid.as_bytes())?;
+    // Some clients discard a Reply from another server than the one that they addressed.
+    let addressed = cx
+        .message
+        .server_id
+        .filter(|duid| cx.relationship.answers_to(duid));
+    out.option(
+        opt::SERVER_ID,
+        addressed.unwrap_or(cx.relationship.server_duid.as_bytes()),
+    )?;
 
     let preference = cx.preference;
     if plan.message_type == msg::ADVERTISE && preference > 0 {

@@ -43,10 +43,10 @@ pub(crate) fn write(cx: &Context<'_, '_>, out: &mut Writer<'_>) -> Result<(), En
 }
 
 /// The server DUID for answering a unicast message with UseMulticast, or the reason to drop the message.
-pub(crate) fn unicast_server_duid<'t>(
-    topology: &'t Topology,
-    message: &ClientMessage<'_>,
-) -> Result<&'t [u8], Discard> {
+pub(crate) fn unicast_server_duid<'m>(
+    topology: &Topology,
+    message: &ClientMessage<'m>,
+) -> Result<&'m [u8], Discard> {
     match message.kind {
         MessageKind::Request | MessageKind::Renew | MessageKind::Release | MessageKind::Decline
             if topology.network().legacy => {}
@@ -54,11 +54,10 @@ pub(crate) fn unicast_server_duid<'t>(
     }
 
     validate(message)?;
-    let server = message
+    message
         .server_id
-        .and_then(|duid| topology.own_server_with_duid(duid))
-        .ok_or(Discard::OtherServer)?;
-    Ok(topology.relationship(server).server_duid.as_bytes())
+        .filter(|duid| topology.own_server_with_duid(duid).is_some())
+        .ok_or(Discard::OtherServer)
 }
 
 /// Writes a Reply with only the identifiers and UseMulticast.

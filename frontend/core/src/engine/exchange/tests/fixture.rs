@@ -477,6 +477,7 @@ impl Fixture {
         relays_seen: Option<&[&str]>,
     ) -> Vec<Response> {
         self.apply(FromStore::Liveness(leasehold_model::session::Liveness {
+            addresses: Vec::new(),
             frontend: frontend(name),
             live,
             links_down: links_down.to_vec(),

@@ -159,3 +159,29 @@ fn all_ias_get_earliest_t1_and_t2() {
     let reply = fx.send(Msg::request().na(7, &[])).expect("a Reply");
     assert_eq!((reply.na().t1, reply.na().t2), (750, 2700));
 }
+
+#[test]
+fn a_class_sets_its_own_timers_up_to_the_t1_of_the_pool() {
+    for (timers, expected) in [((300, 900), (300, 900)), ((2000, 2900), (1500, 2900))] {
+        let mut wire = network();
+        wire.classes.push(v1::Class {
+            name: "hourly".into(),
+            tests: vec![v1::ClientTest {
+                field: v1::ClientField::UserClass.into(),
+                values: vec![b"hourly".to_vec()],
+            }],
+            lifetimes: Some(v1::Lifetimes {
+                t1_secs: timers.0,
+                t2_secs: timers.1,
+                ..v1::Lifetimes::default()
+            }),
+            ..v1::Class::default()
+        });
+
+        let mut fx = Fixture::with("fe-a", wire);
+        let reply = fx
+            .send(of_class(Msg::request().na(1, &[]), b"hourly"))
+            .unwrap();
+        assert_eq!((reply.na().t1, reply.na().t2), expected);
+    }
+}

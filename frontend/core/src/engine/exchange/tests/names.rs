@@ -310,3 +310,52 @@ fn a_name_without_records_does_not_block_unasked_updates() {
     fx.send(Msg::renew().na(1, &[ADDRESS])).unwrap();
     assert_eq!(recorded_name(&fx).unwrap().0, "host-2001-db8-1--1001.lab");
 }
+
+#[test]
+fn a_client_with_a_single_label_cannot_update_its_own_record() {
+    for (name, flags) in [(&b"\x02pc"[..], 1 | 2), (b"\x02pc\0", 1 | 2), (PC, 0)] {
+        let mut fx = with_dns_updates(NameUpdates::UnlessQualified, |_, _| {});
+        let reply = fx.send(with_fqdn(Msg::request(), 0, name)).unwrap();
+        assert_eq!(reply.option(39).unwrap()[0], flags, "{name:?}");
+    }
+}
+
+#[test]
+fn a_name_can_go_to_clients_that_only_send_or_only_request_it() {
+    for (name_if_sent, name_if_requested) in [(false, false), (true, false), (false, true)] {
+        let is_told = |message: Msg| {
+            let wire = v1::Network {
+                name_if_sent,
+                name_if_requested,
+                hosts: vec![v1::Host {
+                    name: "rack".into(),
+                    duid: DUID.to_vec(),
+                    hostname: "pc.lab".into(),
+                    ..v1::Host::default()
+                }],
+                ..network()
+            };
+            let reply = Fixture::with("fe-a", wire)
+                .send(message.na(1, &[]))
+                .unwrap();
+            reply.option(39).is_some_and(|data| data.ends_with(PC))
+        };
+
+        assert_eq!(is_told(Msg::request().opt(39, b"\x01\x01a")), name_if_sent);
+        assert_eq!(is_told(Msg::request().oro(&[39])), name_if_requested);
+        assert!(!is_told(Msg::request()));
+    }
+}
+
+#[test]
+fn a_lease_records_whether_its_client_has_returned_or_renewed() {
+    let mut fx = with_dns_updates(NameUpdates::Both, |_, _| {});
+    for (message, has_returned) in [
+        (with_fqdn(Msg::request(), 1, PC), false),
+        (with_fqdn(Msg::rebind(), 1, PC), true),
+        (Msg::renew().na(1, &[ADDRESS]), false),
+    ] {
+        fx.send(message).unwrap();
+        assert_eq!(recorded_name(&fx).unwrap().1 & 0x80 != 0, has_returned);
+    }
+}

@@ -142,7 +142,7 @@ fn disconnected_frontend_replaces_an_offer_after_five_seconds() {
 
 // Covers SV-302.
 #[test]
-fn standby_answers_rapid_commit_with_an_advertise_until_it_knows_the_lease() {
+fn standby_refers_rapid_commit_until_it_knows_the_lease() {
     let mut wire = network();
     wire.links[0].rapid_commit = true;
     let mut fx = Fixture::with("fe-b", wire);
@@ -154,11 +154,12 @@ fn standby_answers_rapid_commit_with_an_advertise_until_it_knows_the_lease() {
     };
 
     assert!(fx.send(solicit()).is_none());
-    assert!(fx.wait(100)[0].option(opt::RAPID_COMMIT).is_none());
+    assert!(fx.wait(100).is_empty());
     assert_eq!(leases_in_flight(&mut fx), 0);
 
     fx.lease(OFFERED, DUID, 1, LeaseState::Active);
-    let reply = fx.send(solicit()).expect("a Reply");
+    fx.wait(3000);
+    let reply = fx.send_and_wait(solicit()).expect("a Reply");
     assert!(reply.option(opt::RAPID_COMMIT).is_some());
     assert_eq!(reply.na().one(), prefix(OFFERED));
 }

@@ -509,3 +509,17 @@ fn cache_is_bypassed_near_end_of_preferred_lifetime() {
         Some((40, 4000))
     );
 }
+
+#[test]
+fn a_renew_to_a_replaced_server_is_answered_in_its_name() {
+    const FORMER: &[u8] = b"\0\x03\0\x01former";
+
+    let mut wire = network();
+    wire.relationships[0].former_server_duids = vec![FORMER.to_vec()];
+    let mut fx = Fixture::with("fe-a", wire);
+    let leased = fx.send(Msg::request().na(1, &[])).unwrap().na().one();
+
+    let renew = Msg::of(msg::RENEW).server(FORMER);
+    let reply = fx.send(renew.na(1, &[&leased.to_string()])).unwrap();
+    assert_eq!((reply.na().one(), reply.option(2)), (leased, Some(FORMER)));
+}

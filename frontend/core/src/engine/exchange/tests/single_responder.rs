@@ -256,7 +256,7 @@ fn own_offer_in_partners_range_is_honoured() {
 
 // Covers SV-302.
 #[test]
-fn disconnected_frontend_with_partner_ignores_rapid_commit() {
+fn disconnected_frontend_with_partner_ignores_the_first_rapid_commit_of_a_new_ia() {
     for (secondary, commits) in [("fe-b", false), ("", true)] {
         let mut wire = network();
         wire.links[0].rapid_commit = true;
@@ -270,12 +270,15 @@ fn disconnected_frontend_with_partner_ignores_rapid_commit() {
                 .is_some()
         );
         fx.engine.disconnected(fx.now);
-        let answer = fx.send(solicit().xid([5, 5, 5])).expect("an answer");
-        assert_eq!(
-            answer.option(opt::RAPID_COMMIT).is_some(),
-            commits,
-            "{secondary}"
-        );
+
+        let mut is_committed = |message: Msg| {
+            let answer = fx.send(message).expect("an answer");
+            answer.option(opt::RAPID_COMMIT).is_some()
+        };
+        let with_new_ia = || solicit().xid([6, 6, 6]).na(2, &[]);
+        assert!(is_committed(solicit().xid([5, 5, 5])));
+        assert_eq!(is_committed(with_new_ia()), commits, "{secondary}");
+        assert!(is_committed(with_new_ia().elapsed_ms(1000)));
     }
 }
 

@@ -40,8 +40,8 @@ impl Leases {
 
         // A lease that is shorter than configured needs earlier timers.
         let pool = self.table.network().pool(update.pool)?;
-        let (_, desired_valid) = pool.desired(lifetimes);
-        let timers = pool.timers.for_lifetime(update.valid, desired_valid);
+        let settings = pool.timers_for(lifetimes);
+        let timers = settings.of_lease(update.valid, pool.desired(lifetimes));
         Some(LeaseTerms {
             prefix,
             preferred: update.preferred,

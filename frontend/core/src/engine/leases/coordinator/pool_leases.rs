@@ -8,9 +8,10 @@ use crate::engine::leases::effects::ReplyEffects;
 use crate::engine::leases::journal::RangeUse;
 use crate::engine::leases::records::{NewAssignment, Record};
 use leasehold_proto::lease::{LeaseExtra, LeaseState};
-use leasehold_proto::lifetimes::{LifetimeHint, Promise, Timers};
+use leasehold_proto::lifetimes::{LifetimeHint, Promise};
 use leasehold_proto::sabotage::{Mechanism, is_off};
 use leasehold_proto::time::{ClusterTime, Lifetime, LocalTime};
+use leasehold_proto::timers::Timers;
 use leasehold_proto::types::{PoolId, Prefix};
 use std::time::Duration;
 
@@ -259,18 +260,19 @@ impl Leases {
         let is_recent = u64::from(age) * 1000
             < u64::from(full) * u64::from(self.table.network().pool(pool)?.cache_permille);
 
-        // T1 is a fraction of the remaining lifetime, so the client would renew ever faster as that approaches 0.
+        // T1 is limited by the remaining lifetime, so the client would renew ever faster as that approaches 0.
         let wanted = promise.preferred.finite_secs()?;
         let preferred = wanted.checked_sub(age)?;
         if !is_recent || preferred <= wanted / 4 {
             return None;
         }
 
+        let preferred = Lifetime::from_wire(preferred);
         Some(LeaseTerms {
             prefix,
-            preferred: Lifetime::from_wire(preferred),
+            preferred,
             valid,
-            timers: promise.timers,
+            timers: promise.timers.shortened_to(preferred),
         })
     }
 
@@ -341,7 +343,7 @@ impl Leases {
             prefix,
             preferred: preferred.min(left),
             valid: left,
-            timers: Timers::default(),
+            timers: Timers::standard(preferred.min(left)),
         })
     }
 
@@ -506,6 +508,19 @@ impl Leases {
     /// See `LeaseTable::decline`.
     pub(crate) fn decline(&mut self, now: LocalTime, ia: IaRef<'_>, prefix: Prefix) -> bool {
         self.table.decline(&self.session, now, ia, prefix)
+    }
+
+    /// Stops assigning a frontend's addresses to new clients.
+    pub(crate) fn avoid(&mut self, addresses: &[u128]) {
+        for address in addresses {
+            self.table.avoid(*address);
+        }
+    }
+
+    /// Likewise for a relay's link-address.
+    #[inline]
+    pub(crate) fn avoid_relay(&mut self, link_address: u128) {
+        self.table.avoid_relay(link_address);
     }
 
     /// See `LeaseTable::release_unused`.

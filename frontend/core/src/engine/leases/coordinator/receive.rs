@@ -98,7 +98,8 @@ impl Leases {
             }
             FromStore::Traces(_) | FromStore::QueryResults(_) | FromStore::UnservedSearch(_) => {}
             FromStore::Liveness(liveness) => {
-                self.session.apply_liveness(now, liveness, notifications)
+                self.avoid(&liveness.addresses);
+                self.session.apply_liveness(now, liveness, notifications);
             }
             FromStore::ClientLeases {
                 link,

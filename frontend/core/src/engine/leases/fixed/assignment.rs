@@ -7,6 +7,7 @@ use crate::engine::leases::api::{FixedRequest, IaRef, LeaseTerms, LineMatch, NoF
 use crate::engine::leases::records::Records;
 use crate::engine::leases::session::Session;
 use crate::engine::leases::table::LeaseTable;
+use leasehold_model::host::DECLINE_BACKOFF;
 use leasehold_model::host::{Access, Holder, Host, Reservation};
 use leasehold_model::identity::Identity;
 use leasehold_proto::lease::{LeaseExtra, LeaseState, LeaseUpdate, UpdateKind};
@@ -15,11 +16,6 @@ use leasehold_proto::sabotage::{Mechanism, is_off};
 use leasehold_proto::time::{ClusterTime, Lifetime, LocalTime};
 use leasehold_proto::types::{BindingKey, PoolId, Prefix};
 use std::borrow::Cow;
-use std::time::Duration;
-
-/// How long a fixed address is withheld from an IA that declined it. Otherwise the client would decline it repeatedly
-/// and never get a pool address.
-const DECLINE_BACKOFF: Duration = Duration::from_secs(600);
 
 pub(super) fn matches_ia(binding: &BindingKey, ia: IaRef<'_>) -> bool {
     binding.duid.as_bytes() == ia.duid && binding.iaid == ia.iaid
@@ -118,7 +114,7 @@ impl Fixed {
             prefix,
             preferred: terms.preferred.min(valid),
             valid,
-            timers: terms.timers.for_lifetime(valid, terms.valid),
+            timers: terms.timers.of_lease(valid, (terms.preferred, terms.valid)),
         })
     }
 

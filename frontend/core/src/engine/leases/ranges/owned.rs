@@ -341,6 +341,20 @@ impl OwnedRange {
         }
     }
 
+    /// Records that a slot has become a special address.
+    pub(super) fn make_unusable(&mut self, slot: u64) {
+        let offset = self
+            .offset_of(slot)
+            .and_then(|offset| usize::try_from(offset).ok());
+        if let (Some(offset), Slots::Dense(map, kept)) = (offset, &mut self.slots) {
+            map.set(offset, false);
+            if let Some(kept) = kept {
+                kept.remove(offset);
+            }
+            self.usable = self.usable.saturating_sub(1);
+        }
+    }
+
     /// R1: whether this slot may be assigned to a new client. The caller checks the records.
     pub(super) fn may_create(
         &self,

@@ -315,6 +315,19 @@ impl PoolRanges {
         })?
     }
 
+    /// Adds a special address, without the rescan that a new configuration causes.
+    pub(in crate::engine::leases) fn make_special(&mut self, address: Prefix) {
+        let was_special = self.special.contains(address);
+        self.special.add(address.bits());
+
+        if !was_special
+            && let Some(slot) = self.geometry.slot_of(address)
+            && let Some((position, _)) = self.at_slot(slot)
+        {
+            self.change(position, |range, _, _| range.make_unusable(slot));
+        }
+    }
+
     /// Finds a free slot of one kind in the owned ranges.
     pub(in crate::engine::leases) fn pick(
         &self,

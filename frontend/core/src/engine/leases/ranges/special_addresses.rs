@@ -1,9 +1,11 @@
-//! Addresses that are never assigned to a new client: reserved interface ids (SV-213), and the subnet-router anycast
-//! address of each on-link prefix, whatever its length. A client that got one under an older configuration keeps it.
+//! Addresses that are never assigned to a new client: reserved interface ids (SV-213), the subnet-router anycast address
+//! of each on-link prefix, whatever its length, and the addresses of known servers and relays. A client that already has
+//! one keeps it.
 //!
-//! A /127 or /128 has neither, because it is a link between two routers or a single host. See RFC 4291 §2.6.1, RFC
+//! A /127 or /128 has no reserved or anycast addresses, because it is a link between two routers or a single host. See RFC 4291 §2.6.1, RFC
 //! 5453 §3 and its IANA registry, and RFC 6164 §5.
 
+use crate::engine::leases::taken::TakenAddresses;
 use leasehold_model::pool::Pool;
 use leasehold_proto::types::{IaKind, Prefix};
 
@@ -20,19 +22,22 @@ const SMALL_BITS: u8 = 127;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(in crate::engine::leases) struct SpecialAddresses {
     kind: IaKind,
-    /// Anycast addresses inside the pool, sorted. Those of prefixes of up to 64 bits are recognized by their interface
-    /// id instead.
-    anycast: Vec<u128>,
+    /// The anycast and taken addresses inside the pool, sorted.
+    listed: Vec<u128>,
     /// On-link prefixes without special addresses.
     small: Vec<Prefix>,
 }
 
 impl SpecialAddresses {
     /// The special addresses of a pool. `on_link`: the prefixes of its link.
-    pub(in crate::engine::leases) fn of(pool: &Pool, on_link: &[Prefix]) -> Self {
+    pub(in crate::engine::leases) fn of(
+        pool: &Pool,
+        on_link: &[Prefix],
+        taken: &TakenAddresses,
+    ) -> Self {
         let mut special = Self {
             kind: pool.kind,
-            anycast: Vec::new(),
+            listed: Vec::new(),
             small: Vec::new(),
         };
         if pool.kind == IaKind::Pd {
@@ -48,12 +53,20 @@ impl SpecialAddresses {
             if prefix.len_bits() >= SMALL_BITS {
                 special.small.push(*prefix);
             } else if prefix.bits() >= first {
-                special.anycast.push(prefix.bits());
+                special.listed.push(prefix.bits());
             }
         }
 
-        special.anycast.sort_unstable();
+        special.listed.extend(taken.within(first..=last));
+        special.listed.sort_unstable();
+        special.listed.dedup();
         special
+    }
+
+    pub(super) fn add(&mut self, address: u128) {
+        if let Err(at) = self.listed.binary_search(&address) {
+            self.listed.insert(at, address);
+        }
     }
 
     pub(in crate::engine::leases) fn contains(&self, prefix: Prefix) -> bool {
@@ -64,7 +77,7 @@ impl SpecialAddresses {
 
         // The mask leaves 64 bits, so this never fails.
         let iid = u64::try_from(prefix.bits() & IID).unwrap_or(0);
-        self.anycast.binary_search(&prefix.bits()).is_ok()
+        self.listed.binary_search(&prefix.bits()).is_ok()
             || (RESERVED
                 .iter()
                 .any(|(first, last)| (*first..=*last).contains(&iid))

@@ -183,6 +183,7 @@ mod tests {
 
     fn report(live: bool, links_down: &[u32], relays: Option<&[u128]>) -> Liveness {
         Liveness {
+            addresses: Vec::new(),
             frontend: FrontendId::new("fe-b").unwrap(),
             live,
             links_down: links_down.iter().map(|l| LinkId(*l)).collect(),

@@ -116,6 +116,7 @@ impl Session {
         }
 
         Some(Heartbeat {
+            addresses: Vec::new(),
             epoch: self.epoch,
             network_version: network.version(),
             dirty_leases: 0,

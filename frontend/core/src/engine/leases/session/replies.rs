@@ -39,7 +39,7 @@ impl Session {
             preferred,
             valid,
             mclt,
-            timers: pool.timers,
+            timers: pool.timers_for(lifetimes),
         };
         Some(promise(now_at_most, acked_until, desired)).filter(|p| p.valid > Lifetime::ZERO)
     }

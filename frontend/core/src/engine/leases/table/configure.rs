@@ -7,12 +7,18 @@
 use super::LeaseTable;
 use crate::engine::leases::own_network::OwnNetwork;
 use crate::engine::leases::ranges::POOLS_PER_STEP;
+use crate::engine::leases::ranges::SpecialAddresses;
 use crate::engine::leases::records::Record;
 use crate::engine::leases::session::Session;
 use leasehold_model::network::Network;
+use leasehold_model::pool::Pool;
 use leasehold_proto::types::{Epoch, PoolId, RelationshipId};
+use leasehold_proto::types::{IaKind, Prefix};
 use std::collections::BTreeSet;
 use std::sync::Arc;
+
+/// A pool with more taken addresses than this skips no further relays.
+const TAKEN_PER_POOL_MAX: usize = 16;
 
 impl LeaseTable {
     pub(in crate::engine::leases) fn configure(
@@ -23,11 +29,12 @@ impl LeaseTable {
         let own = OwnNetwork::new(Arc::clone(network), session.frontend());
         let before = std::mem::replace(&mut self.network, own);
 
+        self.taken.set_network(network);
         self.records.count_ports(self.network.all_limits());
         self.records.identify_by_lines(&network.links);
         self.ranges.configure(
             self.network.pools(),
-            |pool| self.network.special_addresses(pool),
+            |pool| self.network.special_addresses(pool, &self.taken),
             session.epoch(),
             session.is_loaded(),
         );
@@ -48,10 +55,44 @@ impl LeaseTable {
                 return;
             };
             if let Some(pool) = self.network.pool(id) {
-                let special = self.network.special_addresses(pool);
+                let special = self.network.special_addresses(pool, &self.taken);
                 self.ranges.add_pool(pool, special, me, loaded);
             }
         }
+    }
+
+    /// Stops assigning the address of a frontend or relay to new clients.
+    pub(in crate::engine::leases) fn avoid(&mut self, address: u128) {
+        let prefix = Prefix::address(address);
+        if self.taken.add(address)
+            && let Some(pool) = self
+                .network
+                .pool_of(prefix)
+                .filter(|pool| pool.kind == IaKind::Na)
+            && let Some(ranges) = self.ranges.pool_mut(pool.id)
+        {
+            ranges.make_special(prefix);
+        }
+    }
+
+    /// Like [`Self::avoid`], for a link-address. A client may be a relay too, and may forge the address.
+    #[inline]
+    pub(in crate::engine::leases) fn avoid_relay(&mut self, link_address: u128) {
+        let prefix = Prefix::address(link_address);
+        let Some(pool) = self.network.pool_of(prefix) else {
+            return;
+        };
+
+        let bounds = pool.geometry.first_bits()..=pool.geometry.last_bits();
+        if self.records.is_free(prefix)
+            && self.taken.within(bounds).nth(TAKEN_PER_POOL_MAX).is_none()
+        {
+            self.avoid(link_address);
+        }
+    }
+
+    pub(in crate::engine::leases) fn special_addresses(&self, pool: &Pool) -> SpecialAddresses {
+        self.network.special_addresses(pool, &self.taken)
     }
 
     /// Drops stale records of newly joined relationships. Their addresses may have been reassigned while this

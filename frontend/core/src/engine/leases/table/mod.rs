@@ -23,6 +23,7 @@ use super::own_network::OwnNetwork;
 use super::ranges::{Ranges, Vacancy};
 use super::records::{HashKey, Record, Records, Reservations};
 use super::session::Session;
+use super::taken::TakenAddresses;
 use leasehold_model::session::UpdateRefusal;
 use leasehold_proto::types::{LogIndex, Prefix};
 use smallvec::SmallVec;
@@ -33,6 +34,7 @@ const MARKED_MAX: usize = 1 << 16;
 
 pub(crate) struct LeaseTable {
     network: OwnNetwork,
+    taken: TakenAddresses,
     records: Records,
     ranges: Ranges,
     dirty: DirtyQueue,
@@ -67,6 +69,7 @@ impl LeaseTable {
     pub(super) fn new(key: HashKey) -> Self {
         Self {
             network: OwnNetwork::default(),
+            taken: TakenAddresses::default(),
             records: Records::new(key),
             ranges: Ranges::default(),
             dirty: DirtyQueue::default(),

@@ -27,7 +27,7 @@ fn class_lifetimes(preferred: u32, valid: u32) -> LifetimeHint {
     LifetimeHint {
         preferred: secs(preferred),
         valid: secs(valid),
-        is_limit: false,
+        ..LifetimeHint::default()
     }
 }
 

@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::engine::leases::ranges::SpecialAddresses;
+use crate::engine::leases::taken::TakenAddresses;
 
 const ANYCAST: &str = "2001:db8::100";
 
@@ -16,7 +17,11 @@ fn is_reserved(address: &str, prefixes: &[&str]) -> bool {
         wire.pools[0].last = bits("2001:db8::ffff:ffff:ffff:ffff").to_be_bytes().to_vec();
         wire.pools[0].range_bits = Some(32);
     });
-    let reserved = SpecialAddresses::of(network.pool(POOL).unwrap(), &on_link(prefixes));
+    let reserved = SpecialAddresses::of(
+        network.pool(POOL).unwrap(),
+        &on_link(prefixes),
+        &TakenAddresses::default(),
+    );
     reserved.contains(Prefix::address(bits(address)))
 }
 
@@ -45,6 +50,7 @@ fn reserved_interface_ids_are_recognised_in_addresses_only() {
     let prefixes = SpecialAddresses::of(
         network().pool(PREFIXES).unwrap(),
         &on_link(&["2001:db8:1::/56"]),
+        &TakenAddresses::default(),
     );
     assert!(!prefixes.contains("2001:db8:1::/56".parse().unwrap()));
 }

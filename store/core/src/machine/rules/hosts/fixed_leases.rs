@@ -444,6 +444,27 @@ pub(crate) fn end_imported_fixed(writer: &mut HostWriter<'_>, prefix: Prefix, ou
     writer.reservations.put(record, out);
 }
 
+/// Lets a host that has declined its address have it again at once. Returns whether it had declined it.
+pub(crate) fn lift_decline(writer: &mut HostWriter<'_>, prefix: Prefix, out: &mut Applied) -> bool {
+    let Some(mut record) = writer.reservations.get(&prefix).cloned() else {
+        return false;
+    };
+    let declined = record
+        .shared
+        .lease
+        .as_mut()
+        .filter(|lease| lease.state == LeaseState::Abandoned);
+    let Some(lease) = declined.map(Arc::make_mut) else {
+        return false;
+    };
+
+    // Unlike `Released`, this still protects the promises to the host's other bindings.
+    lease.state = LeaseState::Expired;
+    lease.state_since = writer.cluster.time;
+    writer.reservations.put(record, out);
+    true
+}
+
 /// Operator override: frees a fixed lease regardless of what terminated sessions may have promised. Returns
 /// whether anything changed.
 pub(crate) fn force_free_fixed(

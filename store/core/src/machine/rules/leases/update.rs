@@ -16,7 +16,7 @@ use crate::machine::tables::{Cluster, PoolState, Session};
 use leasehold_model::session::{SessionBatch, StoreEvent, UpdateOutcome, UpdateRefusal};
 use leasehold_proto::lease::{Lease, LeaseExtra, LeaseState, LeaseUpdate, UpdateKind};
 use leasehold_proto::sabotage::{Mechanism, is_off};
-use leasehold_proto::time::ClusterTime;
+use leasehold_proto::time::{ClusterTime, Lifetime};
 use leasehold_proto::types::{Epoch, LogIndex};
 use std::sync::Arc;
 
@@ -267,6 +267,16 @@ fn end_lease(
         lease.state = state;
         lease.state_since = writer.cluster.time;
         lease.client_last_contact = record.client_last_contact.max(update.client_last_contact);
+
+        // A client does not use an address that it declines (RFC 9915 §18.2.8), but an earlier one on its line may.
+        if state == LeaseState::Abandoned
+            && writer.cluster.format.declines_end_promises()
+            && LeaseExtra::first_binding(record.extra.as_ref()) == 0
+        {
+            lease.valid_until = lease.valid_until.min(writer.cluster.time);
+            lease.preferred = Lifetime::ZERO;
+            lease.valid = Lifetime::ZERO;
+        }
 
         // R12: a lease that counts as new does not wait for the terminated sessions. A restored
         // lease must keep its index of 0, because it also waits for the lost cluster (R11).

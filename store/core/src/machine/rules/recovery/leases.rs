@@ -185,9 +185,7 @@ fn record(
         let is_quarantined = known.state == LeaseState::Abandoned
             && known.state_since > cluster.lost_cluster.succession.restored_at
             && writer.leases.quarantines.contains_key(&prefix);
-        let is_known_certain =
-            is_certain(cluster, known) && !is_released_by_predecessor(cluster, known, &lease);
-        if is_quarantined || !replaces(&lease, known, is_known_certain, is_news) {
+        if is_quarantined || !replaces(cluster, &lease, known, is_news) {
             if is_only_in_rows(known) {
                 let seen = Lease {
                     others_version: cluster.applied,
@@ -256,17 +254,21 @@ fn is_in_the_way(writer: &LeaseWriter<'_>, other: &Lease, lease: &Lease) -> bool
 }
 
 /// Whether a handed-over lease is better evidence than the record of its address.
-fn replaces(new: &Lease, known: &Lease, is_known_certain: bool, is_news: bool) -> bool {
+fn replaces(cluster: &Cluster, new: &Lease, known: &Lease, is_news: bool) -> bool {
     let is_same_client = new.binding == known.binding;
     let is_later = new.valid_until > known.valid_until + SHIFT_TOLERANCE;
     let is_declined = new.state == LeaseState::Abandoned;
 
     if known.state == LeaseState::Free {
         true
-    } else if is_known_certain {
+    } else if is_certain(cluster, known) && !is_released_by_predecessor(cluster, known, new) {
         let is_handed_over = known.epoch.is_none() && known.created == LogIndex(0);
         let adds = match known.state {
             LeaseState::Active => is_same_client && (is_later || is_declined),
+            // The client released it at one partner, and may since have got it back from the other.
+            LeaseState::Released => {
+                new.state == LeaseState::Active && cluster.format.releases_prove_nothing()
+            }
             // A complete handover ended it, and a frontend that nobody knew of has appeared since.
             LeaseState::Reset => true,
             _ => false,

@@ -84,6 +84,7 @@ fn reconfigure_follows_relay_path() {
         (reconfigure.to.address, reconfigure.to.port),
         (ip("2001:db8:ff::1"), 6000)
     );
+    assert_eq!(reconfigure.to.source, Some(ip("2001:db8:ff::2")));
     let levels: Vec<_> = reply
         .levels
         .iter()
