@@ -7,15 +7,9 @@ use std::process::Command;
 
 use anyhow::{Context as _, Result};
 
-use super::fetch::{run, unpack};
+use super::fetch::run;
 
-const SUITES: [&str; 2] = ["trixie", "trixie-backports"];
-const PACKAGES: [&str; 3] = [
-    "kea-dhcp4-server",
-    "kea-dhcp6-server",
-    "kea-dhcp-ddns-server",
-];
-/// Must change with the packages, because a cached directory is never updated.
+/// Must change with the packages in the script, because a cached directory is never updated.
 const CACHE_NAME: &str = "kea3-dual-stack";
 
 /// The directory with Kea 3's hook libraries.
@@ -61,63 +55,7 @@ fn libraries(root: &Path) -> PathBuf {
     root.join(format!("usr/lib/{}-linux-gnu", std::env::consts::ARCH))
 }
 
-/// Uses the system's Debian mirror, with private package lists in which nothing is installed.
 fn fetch(root: &Path) -> Result<()> {
-    let apt = root.join(".apt");
-    for dir in ["lists/partial", "cache/archives/partial"] {
-        fs::create_dir_all(apt.join(dir))?;
-    }
-    let query = [
-        "indextargets",
-        "--format",
-        "$(REPO_URI)",
-        "Origin: Debian",
-        "Label: Debian",
-    ];
-    let mirrors = String::from_utf8(run(Command::new("apt-get").args(query))?.stdout)?;
-    let mirror = mirrors
-        .lines()
-        .next()
-        .context("apt knows no Debian mirror; run `apt-get update`")?;
-    let keys = "signed-by=/usr/share/keyrings/debian-archive-keyring.gpg";
-    fs::write(
-        apt.join("sources.list"),
-        SUITES
-            .map(|suite| format!("deb [{keys}] {mirror} {suite} main\n"))
-            .concat(),
-    )?;
-    fs::write(apt.join("status"), "")?;
-    let apt_get = || {
-        let mut command = Command::new("apt-get");
-        command.args([
-            "-qq",
-            "-oDir::Etc::sourceparts=-",
-            "-oAPT::Sandbox::User=root",
-        ]);
-        for (key, name) in [
-            ("Etc::sourcelist", "sources.list"),
-            ("State::lists", "lists"),
-            ("State::status", "status"),
-            ("Cache", "cache"),
-        ] {
-            command.arg(format!("-oDir::{key}={}", apt.join(name).display()));
-        }
-        command
-    };
-    run(apt_get().arg("update"))?;
-    run(apt_get()
-        .args([
-            "install",
-            "-y",
-            "--download-only",
-            "--no-install-recommends",
-            "-t",
-            SUITES[1],
-        ])
-        .args(PACKAGES))?;
-    let archives = apt.join("cache/archives");
-    fs::remove_dir_all(archives.join("partial"))?;
-    fs::remove_file(archives.join("lock"))?;
-    unpack(&archives, root)?;
-    Ok(fs::remove_dir_all(apt)?)
+    let script = concat!(env!("CARGO_MANIFEST_DIR"), "/../scripts/test/kea3.sh");
+    run(Command::new(script).arg(root)).map(drop)
 }

@@ -6,6 +6,7 @@
 //! file, and configuration for both servers to [`site`].
 
 pub mod conversation;
+pub mod dhcpd;
 pub mod generated;
 pub mod hook_calls;
 mod kea;

@@ -15,7 +15,8 @@ use super::report::Report;
 pub(super) struct Settings {
     pub(super) file: PathBuf,
     pub(super) frontend: Vec<FrontendId>,
-    pub(super) server_duid: Option<Duid>,
+    /// The first becomes the server DUID.
+    pub(super) server_duids: Vec<Duid>,
     /// The CSV file for hosts, if they are kept out of the network file.
     pub(super) hosts: Option<PathBuf>,
     /// The configuration of Kea's D2.
@@ -56,7 +57,6 @@ const COLUMNS: [&str; 15] = [
 pub(super) fn relationship(
     name: &str,
     settings: &Settings,
-    pools: Vec<String>,
     preference: Option<u8>,
     server_duid: Option<&[u8]>,
 ) -> Table {
@@ -65,13 +65,21 @@ pub(super) fn relationship(
     for (key, name) in ["primary", "secondary"].into_iter().zip(&settings.frontend) {
         table.set(key, name.as_str());
     }
-    table.set("pools", pools);
     if let Some(value) = preference {
         table.set("preference", value);
     }
     if let Some(duid) = server_duid {
         table.set("server_duid", format_bytes(duid));
     }
+
+    let mut former = Vec::from_iter(settings.server_duids.iter().map(Duid::as_bytes));
+    former.retain(|duid| Some(*duid) != server_duid);
+    former.sort_unstable();
+    former.dedup();
+    table.set(
+        "former_server_duids",
+        Vec::from_iter(former.into_iter().map(format_bytes)),
+    );
     table
 }
 

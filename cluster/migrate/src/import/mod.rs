@@ -10,6 +10,7 @@ mod lease_set;
 mod leases;
 mod repair;
 mod report;
+mod timers;
 pub(crate) mod values;
 
 #[cfg(test)]
@@ -65,8 +66,9 @@ struct Arguments {
     /// DUID of the old server, or a file that contains it.
     ///
     /// Existing clients need the same server DUID to renew. The file is kea-dhcp6-serverid or dhcpd6.leases.
+    /// Repeat this option for each server of a pair.
     #[arg(long, value_name = "DUID", value_parser = leases::server_duid)]
-    server_duid: Option<Duid>,
+    server_duid: Vec<Duid>,
     /// Write host reservations to this CSV file instead of the network file.
     ///
     /// Includes reservations from Kea's host databases. Load the file with `leasehold hosts import`.
@@ -110,7 +112,7 @@ fn convert(
     let settings = Settings {
         file: arguments.file.clone(),
         frontend: arguments.frontend.clone(),
-        server_duid: arguments.server_duid.clone(),
+        server_duids: arguments.server_duid.clone(),
         hosts: arguments.hosts.clone(),
         ddns,
     };

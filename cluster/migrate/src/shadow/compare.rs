@@ -187,8 +187,7 @@ impl Comparison<'_, '_> {
                     )
                 });
                 self.record_if_different("T1 and T2", timers, |_| {
-                    "calculated as `t1` and `t2` times the shortest preferred lifetime in the response"
-                        .to_owned()
+                    "the earliest `t1` and `t2` of the leases in the response".to_owned()
                 });
                 break;
             }

@@ -191,7 +191,8 @@ impl Shadow {
         let server_duids = wire
             .relationships
             .iter()
-            .map(|ours| ours.server_duid.clone())
+            .flat_map(|ours| ours.former_server_duids.iter().chain([&ours.server_duid]))
+            .cloned()
             .collect();
         let dictionary = Dictionary::new(&wire.definitions).unwrap_or_default();
 

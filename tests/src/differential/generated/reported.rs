@@ -39,7 +39,7 @@ const STATEMENTS: &[(&str, Explains)] = &[
     ("add `force` there", |d| {
         d.is("option") && d.ours.is_none() && !d.client.requests_options
     }),
-    ("of the preferred lifetime (about", |d| d.is("timers")),
+    ("is sent instead, because T1", |d| d.is("timers")),
     ("T1 is limited to T2", |d| {
         d.is("timers")
             && d.kea

@@ -35,7 +35,6 @@ pub(super) struct Conversion<'s> {
     /// Links, pools and hosts.
     pub(super) tables: Vec<Table>,
     pub(super) links: BTreeMap<String, Link<'s>>,
-    pub(super) pools: Vec<String>,
     pub(super) origins: Origins<'s>,
     /// Host declarations with their enclosing scope and link. `subnets` has the same for each subnet.
     pub(super) declared_hosts: Vec<(&'s Statement, Scope<'s>, Option<String>)>,

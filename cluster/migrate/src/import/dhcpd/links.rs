@@ -261,7 +261,6 @@ impl<'s> Conversion<'s> {
             table.set("classes", classes.to_vec());
             scope.clone().write_options(&self.definitions, &mut table);
             self.tables.push(table);
-            self.pools.push(name);
         }
     }
 }

@@ -15,6 +15,7 @@ mod links;
 mod names;
 mod options;
 mod scope;
+mod spaces;
 mod syntax;
 mod verdicts;
 
@@ -67,7 +68,6 @@ pub(super) fn import(settings: &Settings) -> Result<Imported, String> {
         link_lifetimes,
         abbreviations,
         updates,
-        pools,
         origins,
         ..
     } = conversion;
@@ -84,9 +84,14 @@ pub(super) fn import(settings: &Settings) -> Result<Imported, String> {
         write_bounds(&preferred, &valid, &mut lifetimes);
     }
 
+    let mut server = Table::new("[server]");
+    if names::names_hosts(&root) {
+        server.set("name_if_requested", true);
+    }
+
     // The order of the classes matters, because the first one that sets a value wins.
     head.extend(
-        [lifetimes, names, options]
+        [server, lifetimes, names, options]
             .into_iter()
             .chain(zones)
             .chain(abbreviations)
@@ -108,7 +113,6 @@ pub(super) fn import(settings: &Settings) -> Result<Imported, String> {
     head.push(finish::relationship(
         "dhcpd",
         settings,
-        pools,
         global.preference,
         duid.as_deref(),
     ));
@@ -168,12 +172,15 @@ fn choose_duid(settings: &Settings, root: &Statement, global: &Scope<'_>) -> Opt
         .rfind(|statement| statement.is("server-duid"))
         .and_then(server_duid);
     settings
-        .server_duid
-        .as_ref()
+        .server_duids
+        .first()
         .map(|duid| duid.as_bytes().to_vec())
         .or_else(|| global.server_id.clone())
         .or(configured)
 }
+
+const COMMON_DIFFERENCES: &str = "unlike in dhcpd, a first lease can be limited to the pool's `mclt`, T1 and T2 have defaults where \
+     dhcpd sends 0, Preference is sent only in an Advertise, and the flags in Client FQDN say which updates are made";
 
 /// What the operator must do besides applying the converted file.
 fn notes(has_duid: bool, tables: &[Table]) -> Vec<String> {
@@ -188,7 +195,11 @@ fn notes(has_duid: bool, tables: &[Table]) -> Vec<String> {
     notes.push(
         "in each frontend's node file, set `link = \"*\"` for the interfaces, to select links by address as dhcpd does".to_owned(),
     );
+    notes.push(COMMON_DIFFERENCES.to_owned());
     if tables.iter().any(Table::is_host) {
+        notes.push(
+            "unlike in dhcpd, a host with a fixed address is unknown on other links".to_owned(),
+        );
         notes.push(
             "dhcpd does not record fixed leases; after the migration, wait until a host has renewed before \
              reassigning its reserved address"

@@ -12,7 +12,7 @@ use crate::import::dns::{self, Keys};
 use crate::import::draft::{Table, lifetime};
 use crate::import::report::HasVerdict;
 
-const PARAMETERS: [&str; 14] = [
+const PARAMETERS: [&str; 15] = [
     "ddns-update-style",
     "ddns-updates",
     "ddns-domainname",
@@ -27,6 +27,7 @@ const PARAMETERS: [&str; 14] = [
     "client-updates",
     "domain-name",
     "host-name",
+    "fqdn.fqdn",
 ];
 /// Parameters are evaluated for each link and host, so larger ones are not converted.
 const SIZE_MAX: usize = 2048;
@@ -253,7 +254,7 @@ impl<'s> Updates<'s> {
             if by_client == Some(false) {
                 "always"
             } else {
-                "as-asked"
+                "unless-qualified"
             },
         );
         if for_hosts != Some(true) {
@@ -343,8 +344,11 @@ impl<'s> Updates<'s> {
             Some(_) => corrected(&host.joined(1), host)?,
             None => match own.get("ddns-hostname") {
                 Some(statement) => constant(statement)?,
-                None if self.style.is_some() => constant(own.get("host-name")?)?,
-                None => return None,
+                None => match own.get("fqdn.fqdn") {
+                    Some(statement) => return constant(statement),
+                    None if self.style.is_some() => constant(own.get("host-name")?)?,
+                    None => return None,
+                },
             },
         };
 
@@ -358,6 +362,18 @@ impl<'s> Updates<'s> {
             _ => name,
         })
     }
+}
+
+/// Whether dhcpd tells hosts their names, which it does even if they send no Client FQDN.
+pub(super) fn names_hosts(root: &Statement) -> bool {
+    let mut options = Vec::new();
+    root.find_all("option", &mut options);
+    options.iter().any(|option| {
+        option
+            .words()
+            .get(1)
+            .is_some_and(|name| name == "fqdn.fqdn")
+    })
 }
 
 fn is_declared_name(statement: &Statement) -> bool {

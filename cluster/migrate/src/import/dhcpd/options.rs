@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use leasehold_model::options::{Dictionary, catalogue};
 use leasehold_proto::v1;
 
+use super::spaces::{self, Space};
 use super::syntax::{Statement, Token, number};
 use crate::import::draft::Table;
 use crate::import::report::HasVerdict;
@@ -61,6 +62,8 @@ pub(super) struct Definition {
     pub(super) code: u16,
     /// Set for a suboption of Vendor Options.
     pub(super) enterprise: Option<u32>,
+    /// Set for a suboption of any other option.
+    pub(super) space: Option<Space>,
     types: Vec<&'static str>,
     /// Number of trailing types that repeat.
     repeated: usize,
@@ -105,6 +108,7 @@ fn types(words: &[&str]) -> Option<(Vec<&'static str>, usize)> {
             ["ip6-address", ..] => (Some("ipv6-address"), 1),
             ["text", ..] => (Some("string"), 1),
             ["string", ..] => (Some("binary"), 1),
+            ["encapsulate", _] if types.is_empty() => (Some("binary"), 2),
             ["zerolen", ..] => (Some("empty"), 1),
             ["domain-name", ..] => (Some("fqdn"), 1),
             ["domain-list"] | ["domain-list", "}"] => {
@@ -136,6 +140,7 @@ fn built_in() -> BTreeMap<String, Definition> {
             let definition = Definition {
                 code: code.parse().unwrap_or_default(),
                 enterprise: None,
+                space: None,
                 types: kind.trim_end_matches('+').split(',').collect(),
                 repeated: kind.ends_with('+').into(),
             };
@@ -168,6 +173,8 @@ impl Definitions {
             }
         }
 
+        let spaces = spaces::read(statements.iter().map(|(_, words)| &words[..]));
+
         let mut all = built_in();
         let mut converted = Vec::new();
         let mut count = 0;
@@ -192,9 +199,22 @@ impl Definitions {
                 );
                 continue;
             };
+            let definition = Definition {
+                code,
+                enterprise,
+                space: spaces.get(space).cloned(),
+                types: types.clone(),
+                repeated,
+            };
+            if definition.space.is_some() && count <= DEFINITIONS_MAX {
+                // Its values become bytes of the enclosing option.
+                statement.mark_converted();
+                all.insert((*name).to_owned(), definition);
+                continue;
+            }
             if space != DHCP6_SPACE && enterprise.is_none() || count > DEFINITIONS_MAX {
                 statement.mark_skipped(
-                    "only options in the dhcp6 space or in a space encapsulated by vsio are supported, up \
+                    "only options in the dhcp6 space or in a space that it encapsulates are supported, up \
                      to 1024 definitions",
                 );
                 continue;
@@ -229,15 +249,7 @@ impl Definitions {
                 ),
             }
 
-            all.insert(
-                (*name).to_owned(),
-                Definition {
-                    code,
-                    enterprise,
-                    types,
-                    repeated,
-                },
-            );
+            all.insert((*name).to_owned(), definition);
         }
 
         Self {
@@ -254,6 +266,7 @@ impl Definitions {
         let numbered = numbered.map(|code| Definition {
             code,
             enterprise: None,
+            space: None,
             types: vec!["binary"],
             repeated: 0,
         });
@@ -267,17 +280,6 @@ impl Definitions {
 
 impl Definition {
     pub(super) fn encode(&self, tokens: &[Token]) -> Result<Vec<u8>, String> {
-        // A hex string can continue on the next line after a colon.
-        let continues =
-            |token: &Token, _: &Token| token.word().ends_with(':') && !token.word().ends_with("::");
-        let join = |parts: &[Token]| {
-            if let [only] = parts {
-                only.clone()
-            } else {
-                Token::Word(parts.iter().map(Token::word).collect())
-            }
-        };
-        let tokens: Vec<Token> = tokens.chunk_by(continues).map(join).collect();
         let mut tokens: Vec<&Token> = tokens.iter().filter(|token| token.word() != ",").collect();
 
         match (&self.types[..], &tokens[..]) {

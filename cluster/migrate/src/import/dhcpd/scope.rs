@@ -9,14 +9,17 @@ use leasehold_proto::v1::{DhcpOption, DhcpOptions};
 
 use super::budget::ITEM_BYTES;
 use super::names::Naming;
-use super::options::{Definitions, is_dhcpv4};
+use super::options::{Definition, Definitions, is_dhcpv4};
 use super::syntax::{Statement, number};
 use crate::import::draft::{Table, lifetime};
 use crate::import::report::{HasVerdict, Verdict};
+use crate::import::timers::{self, Timers};
 
 /// dhcpd's defaults.
 const DEFAULT_VALID_SECS: u32 = 43_200;
 const DEFAULT_CACHE_PERCENT: u32 = 25;
+
+const NESTING_MAX: usize = 4;
 
 const VENDOR_OPTS: u32 = 17;
 const PREFERENCE: u16 = 7;
@@ -41,6 +44,8 @@ pub(super) struct Scope<'s> {
     options: BTreeMap<u16, Vec<u8>>,
     /// Likewise for vendor options, by enterprise and code.
     vendor_options: BTreeMap<(u32, u16), Vec<u8>>,
+    /// The encoded sub-options of each encapsulating option, by its name. They include inherited ones.
+    sub_options: BTreeMap<String, BTreeMap<u16, Vec<u8>>>,
     /// The statements that set them, for their comments.
     option_statements: Vec<&'s Statement>,
     pub(super) naming: Naming<'s>,
@@ -95,6 +100,8 @@ impl<'s> Scope<'s> {
             ["option", "dhcp-renewal-time", secs] => (&mut self.timers[0], *secs),
             ["option", "dhcp-rebinding-time", secs] => (&mut self.timers[1], *secs),
             ["dhcp-cache-threshold", percent] => (&mut self.cache_percent, *percent),
+            // `Naming` reads this.
+            ["option", "fqdn.fqdn", ..] => return,
             ["option" | "supersede", name, ..] if !is_dhcpv4(name) => {
                 match self.option(statement, name, definitions, kind) {
                     Ok(()) => statement.mark_converted(),
@@ -127,8 +134,14 @@ impl<'s> Scope<'s> {
         kind: BlockKind,
     ) -> Result<(), String> {
         let option = definitions.by_name(name)?;
-        let code = option.code;
         let data = option.encode(&statement.tokens[2..])?;
+        let is_encapsulated = option.space.is_some();
+        let (option, data) = self.encapsulate(option, data, definitions)?;
+        if is_encapsulated && kind == BlockKind::Class {
+            statement.mark_changed("the class's value replaces the whole enclosing option of a subnet or another class");
+        }
+
+        let code = option.code;
         if let Some(vendor) = option.enterprise {
             self.vendor_options.insert((vendor, code), data);
             return Ok(());
@@ -145,9 +158,31 @@ impl<'s> Scope<'s> {
                     reserved.description
                 ));
             }
+            // It may be valid only with the sub-options that follow.
+            _ if is_encapsulated => drop(self.options.insert(code, data)),
             _ => self.insert_checked(code, data, definitions)?,
         }
         Ok(())
+    }
+
+    /// The outermost option that contains this one, with all the sub-options that the scope has so far.
+    fn encapsulate(
+        &mut self,
+        mut option: Definition,
+        mut data: Vec<u8>,
+        definitions: &Definitions,
+    ) -> Result<(Definition, Vec<u8>), String> {
+        for _ in 0..NESTING_MAX {
+            let Some(space) = &option.space else {
+                return Ok((option, data));
+            };
+
+            let sub_options = self.sub_options.entry(space.container.clone()).or_default();
+            sub_options.insert(option.code, space.encode(option.code, &data)?);
+            data = sub_options.values().flatten().copied().collect();
+            option = definitions.by_name(&space.container)?;
+        }
+        Err("the option spaces are nested too deeply, or encapsulate each other".to_owned())
     }
 
     fn insert_checked(
@@ -170,6 +205,7 @@ impl<'s> Scope<'s> {
             .options
             .values()
             .chain(self.vendor_options.values())
+            .chain(self.sub_options.values().flat_map(BTreeMap::values))
             .chain(&self.server_id);
         size_of::<Self>()
             + size_of::<&Statement>() * (self.statements.len() + self.option_statements.len())
@@ -292,34 +328,24 @@ impl<'s> Scope<'s> {
         [preferred.max(1), valid]
     }
 
-    /// T1 and T2 as fractions of the preferred lifetime.
-    fn timer_fractions(&self) -> [f64; 2] {
-        let preferred = f64::from(self.lifetimes()[0]);
-        let fraction = |setting: Setting<'_>, default: f64, max: f64| {
-            let Some((secs, statement)) = setting.filter(|(secs, _)| *secs > 0) else {
-                return default.min(max);
-            };
-            let fraction =
-                ((f64::from(secs) / preferred * 1000.0).round() / 1000.0).clamp(0.001, max);
+    fn converted_timers(&self) -> Timers {
+        let [t1, t2] = self.timers.map(|setting| timers::fixed(setting?.0));
+        let (converted, differences) = Timers::new(t1, t2, self.lifetimes()[0]);
 
-            if self.lifetimes()[0] == u32::MAX {
-                statement
-                    .mark_changed("a lease with an infinite preferred lifetime is never renewed");
-            } else if (fraction * preferred - f64::from(secs)).abs() >= 0.5 {
-                statement.mark_changed(format!(
-                    "converted to {fraction} of the preferred lifetime (about {:.0} s)",
-                    fraction * preferred
-                ));
+        for (setting, difference) in self.timers.into_iter().zip(differences) {
+            match (setting, difference) {
+                (Some((_, statement)), Some(difference)) => statement.mark_changed(difference),
+                (Some((secs, statement)), None) if timers::fixed(secs).is_none() => {
+                    statement.mark_changed(timers::NOT_FIXED);
+                }
+                _ => {}
             }
-            fraction
-        };
-
-        let t2 = fraction(self.timers[1], 0.8, 1.0);
-        [fraction(self.timers[0], 0.5, t2), t2]
+        }
+        converted
     }
 
     pub(super) fn has_same_times(&self, other: &Self) -> bool {
-        (self.lifetimes(), self.timer_fractions()) == (other.lifetimes(), other.timer_fractions())
+        (self.lifetimes(), self.converted_timers()) == (other.lifetimes(), other.converted_timers())
     }
 
     /// Writes the lifetimes under the given keys, followed by T1 and T2.
@@ -330,12 +356,12 @@ impl<'s> Scope<'s> {
                 .unwrap_or_default()
         };
         let secs = self.lifetimes();
-        let timer_fractions = self.timer_fractions();
+        let [t1, t2] = self.converted_timers().values();
 
         table.set_with_comments(preferred, lifetime(secs[0]), comments(self.preferred));
         table.set_with_comments(valid, lifetime(secs[1]), comments(self.valid));
-        table.set_with_comments("t1", timer_fractions[0], comments(self.timers[0]));
-        table.set_with_comments("t2", timer_fractions[1], comments(self.timers[1]));
+        table.set_with_comments("t1", t1, comments(self.timers[0]));
+        table.set_with_comments("t2", t2, comments(self.timers[1]));
     }
 
     pub(super) fn write_cache(&self, pool: &mut Table) {
@@ -349,7 +375,23 @@ impl<'s> Scope<'s> {
 
     /// Writes and returns the lifetimes of a class or host, if it sets any. An unset one comes from `parent`.
     pub(super) fn write_own_lifetimes(&self, parent: &Self, table: &mut Table) -> Option<[u32; 2]> {
-        for (_, statement) in self.timers.iter().chain([&self.cache_percent]).flatten() {
+        for (key, setting) in ["t1", "t2"].into_iter().zip(self.timers) {
+            match setting {
+                Some((secs, statement))
+                    if table.kind() == "class" && timers::fixed(secs).is_some() =>
+                {
+                    if key == "t1" {
+                        statement.mark_changed("a class's T1 cannot exceed that of the pool");
+                    }
+                    table.set(key, lifetime(secs));
+                }
+                Some((_, statement)) => {
+                    statement.mark_skipped("supported for pools, and as a finite time for classes");
+                }
+                None => {}
+            }
+        }
+        if let Some((_, statement)) = self.cache_percent {
             statement.mark_skipped("supported for pools, but not for classes or hosts");
         }
 

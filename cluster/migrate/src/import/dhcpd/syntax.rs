@@ -59,6 +59,17 @@ impl Token {
     }
 }
 
+/// Whether two words are one hexadecimal string, which may have spaces and line breaks on either side of a colon.
+fn continues_hex(start: &str, rest: &str) -> bool {
+    let is_byte = |digits: &str| digits.len() <= 2 && u8::from_str_radix(digits, 16).is_ok();
+    let last = start.strip_suffix(':').unwrap_or(start).rsplit(':').next();
+    let bytes = rest.strip_prefix(':').unwrap_or(rest);
+
+    start.ends_with(':') != rest.starts_with(':')
+        && last.is_some_and(is_byte)
+        && bytes.split_terminator(':').all(is_byte)
+}
+
 /// Parses a C-style number: hexadecimal after `0x`, octal after `0`.
 pub(super) fn number(word: &str) -> Option<i64> {
     match (word.strip_prefix("0x"), word.strip_prefix('0')) {
@@ -269,7 +280,12 @@ impl<'t> Parser<'t> {
                     Token::Word(self.advance(end.unwrap_or(self.rest.len())).to_owned())
                 }
             };
-            statement.tokens.push(token);
+            match (statement.tokens.last_mut(), token) {
+                (Some(Token::Word(start)), Token::Word(rest)) if continues_hex(start, &rest) => {
+                    start.push_str(&rest)
+                }
+                (_, token) => statement.tokens.push(token),
+            }
             self.items += 1;
         };
 

@@ -535,3 +535,33 @@ fn conditionals_in_more_hosts_than_there_are_classes_are_reported() {
     assert_eq!(network(&imported).hosts.len(), 600);
     assert!(imported.report.text(false).contains("too many classes"));
 }
+
+#[test]
+fn continued_and_encapsulated_values_and_timers_are_kept() {
+    let imported = convert(include_str!("../dhcpd6-devices.conf"), None).unwrap();
+    let network = network(&imported);
+    let option = |options: &Option<v1::DhcpOptions>, code| {
+        let mut options = options.iter().flat_map(|options| &options.options);
+        options
+            .find(|option| option.code == code)
+            .unwrap()
+            .data
+            .clone()
+    };
+
+    assert_eq!(option(&network.options, 60_002), [0, 1, 2, 3, 4, 5]);
+    let server = option(&network.options, 60_003);
+    assert_eq!((server.len(), &server[..4]), (20, &[0, 1, 0, 16][..]));
+
+    let phones = &network.classes[0];
+    assert!(phones.test.ends_with("'docsis'") || phones.test.ends_with("0x646f63736973"));
+    assert_eq!(
+        option(&phones.options, 60_003),
+        [&server[..], b"\0\x02\0\x04desk"].concat()
+    );
+
+    let timers = |table: Option<v1::Lifetimes>| table.map(|table| (table.t1_secs, table.t2_secs));
+    assert_eq!(timers(network.pools[0].lifetimes), Some((3600, 7200)));
+    assert_eq!(timers(phones.lifetimes), Some((600, 0)));
+    assert!(network.name_if_requested && network.hosts[0].hostname == "rack7.example.net");
+}

@@ -1,8 +1,12 @@
 //! Computes the effective lifetimes and timers of a Kea subnet.
 
+use leasehold_proto::time::Lifetime;
+use leasehold_proto::timers::{T1_PERMILLE, T2_PERMILLE, Timer};
+
 use super::node::{Node, Scopes, inherited};
 use crate::import::draft::{self, Table, lifetime};
 use crate::import::report::HasVerdict;
+use crate::import::timers::{self, Timers};
 
 const DEFAULT_VALID_SECS: u32 = 7200;
 
@@ -10,8 +14,7 @@ const DEFAULT_VALID_SECS: u32 = 7200;
 pub(super) struct Lifetimes {
     preferred_secs: u32,
     valid_secs: u32,
-    /// T1 and T2 as fractions of the preferred lifetime.
-    timer_fractions: [f64; 2],
+    timers: Timers,
 }
 
 impl Lifetimes {
@@ -44,52 +47,10 @@ impl Lifetimes {
             }
         }
 
-        let timers_disabled = inherited(scopes, "calculate-tee-times", Node::flag)
-            .filter(|(is_calculated, _)| !is_calculated);
-        let preferred = f64::from(preferred_secs);
-        let fraction = |timer: &str, percent: &str, default: f64, max: f64| {
-            let clamp = |fraction: f64| ((fraction * 1000.0).round() / 1000.0).clamp(0.001, max);
-            let percent =
-                inherited(scopes, percent, Node::float).map_or(default, |(fraction, _)| fraction);
-            let Some((secs, scope)) = inherited(scopes, timer, Node::number) else {
-                let description = "T1 and T2 are always sent";
-                if let Some((_, scope)) = timers_disabled {
-                    scope.mark_key_changed("calculate-tee-times", description);
-                }
-                return clamp(percent);
-            };
-
-            let fraction = if secs == 0 {
-                clamp(default)
-            } else {
-                clamp(f64::from(secs) / preferred)
-            };
-            if (fraction * preferred - f64::from(secs)).abs() >= 0.5 {
-                scope.mark_key_changed(
-                    timer,
-                    format!(
-                        "converted to {fraction} of the preferred lifetime (about {:.0} s)",
-                        fraction * preferred
-                    ),
-                );
-            }
-            fraction
-        };
-
-        let t2 = fraction("rebind-timer", "t2-percent", 0.8, 1.0);
-        let t1 = fraction("renew-timer", "t1-percent", 0.5, t2);
-        if t1 >= t2
-            && let Some(timer) = scopes
-                .iter()
-                .find_map(|scope| scope.get("rebind-timer").or(scope.get("renew-timer")))
-        {
-            timer.mark_changed("T1 is limited to T2, whereas Kea sends 0 if T1 is not below T2");
-        }
-
         Self {
             preferred_secs,
             valid_secs,
-            timer_fractions: [t1, t2],
+            timers: read_timers(scopes, preferred_secs),
         }
     }
 
@@ -135,17 +96,63 @@ impl Lifetimes {
             lifetime(self.valid_secs),
             scope.comments_of("valid-lifetime"),
         );
-        table.set_with_comments(
-            "t1",
-            self.timer_fractions[0],
-            scope.comments_of("renew-timer"),
-        );
-        table.set_with_comments(
-            "t2",
-            self.timer_fractions[1],
-            scope.comments_of("rebind-timer"),
-        );
+
+        let [t1, t2] = self.timers.values();
+        table.set_with_comments("t1", t1, scope.comments_of("renew-timer"));
+        table.set_with_comments("t2", t2, scope.comments_of("rebind-timer"));
     }
+}
+
+/// The parameters for T1 and for T2: a number of seconds, or else a fraction.
+const TIMER_KEYS: [[&str; 2]; 2] = [
+    ["renew-timer", "t1-percent"],
+    ["rebind-timer", "t2-percent"],
+];
+
+fn read_timers(scopes: &Scopes<'_>, preferred_secs: u32) -> Timers {
+    let [t1, t2] = TIMER_KEYS.map(|keys| read_timer(scopes, keys));
+    let (timers, differences) = Timers::new(t1, t2, preferred_secs);
+
+    let parameter = |keys: &[&str]| {
+        keys.iter()
+            .find_map(|key| scopes.iter().find_map(|scope| scope.get(key)))
+    };
+    for (keys, difference) in TIMER_KEYS.iter().zip(differences) {
+        if let Some((parameter, difference)) = parameter(keys).zip(difference) {
+            parameter.mark_changed(difference);
+        }
+    }
+
+    // A timer that is not configured gives way to the other one.
+    let preferred = Lifetime::from_wire(preferred_secs);
+    let [renew, rebind] = [(t1, T1_PERMILLE), (t2, T2_PERMILLE)]
+        .map(|(timer, default)| timer.unwrap_or(Timer::Permille(default)).within(preferred));
+    if renew
+        .zip(rebind)
+        .is_some_and(|(renew, rebind)| renew >= rebind)
+        && let Some(parameter) = parameter(TIMER_KEYS.as_flattened())
+    {
+        parameter.mark_changed("T1 is limited to T2, whereas Kea sends 0 if T1 is not below T2");
+    }
+    timers
+}
+
+fn read_timer(scopes: &Scopes<'_>, [secs_key, fraction_key]: [&str; 2]) -> Option<Timer> {
+    let fraction = inherited(scopes, fraction_key, Node::float);
+    let is_calculated = inherited(scopes, "calculate-tee-times", Node::flag);
+
+    if let Some((secs, scope)) = inherited(scopes, secs_key, Node::number) {
+        let timer = timers::fixed(secs);
+        if timer.is_none() {
+            scope.mark_key_changed(secs_key, timers::NOT_FIXED);
+        }
+        return timer;
+    }
+
+    if let Some((false, scope)) = is_calculated {
+        scope.mark_key_changed("calculate-tee-times", "T1 and T2 are always sent");
+    }
+    fraction.map(|(fraction, _)| timers::fraction(fraction))
 }
 
 /// Whether Kea uses its default preferred lifetime, which depends on its version.

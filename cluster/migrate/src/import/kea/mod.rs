@@ -89,7 +89,6 @@ pub(super) fn import(settings: &Settings) -> Result<Imported, String> {
         link_names: NameAllocator::default(),
         pool_names: NameAllocator::default(),
         host_names: NameAllocator::default(),
-        pools: Vec::new(),
         hosts: Vec::new(),
         origins: Origins::default(),
         global_hosts: Vec::new(),
@@ -148,6 +147,7 @@ pub(super) fn import(settings: &Settings) -> Result<Imported, String> {
 impl Conversion<'_> {
     fn globals(&self, links: &[Vec<subnet::Subnet<'_>>]) -> [Table; 4] {
         let mut server = Table::new("[server]");
+        server.set("name_if_sent", true);
         let mut lifetimes = Table::new("[lifetimes]");
         let mut options = Table::new("[options]");
 
@@ -244,8 +244,7 @@ impl Conversion<'_> {
         preference: Option<u8>,
         report: &mut Report,
     ) -> Table {
-        let pools = std::mem::take(&mut self.pools);
-        let duid = match &settings.server_duid {
+        let duid = match settings.server_duids.first() {
             Some(duid) => {
                 self.server
                     .mark_key_unneeded("server-id", "overridden by --server-duid");
@@ -261,7 +260,15 @@ impl Conversion<'_> {
             ));
         }
 
-        let mut table = finish::relationship("kea", settings, pools, preference, duid.as_deref());
+        if self.server.hook("libdhcp_ha").is_some() && settings.server_duids.len() < 2 {
+            report.notes.push(
+                "each server of a Kea pair has its own DUID, and clients renew with the one that answered them; pass \
+                 --server-duid for both, or the other server's clients get no response until T2"
+                    .to_owned(),
+            );
+        }
+
+        let mut table = finish::relationship("kea", settings, preference, duid.as_deref());
         table.comments = self.server.comments_of("server-id");
         table
     }

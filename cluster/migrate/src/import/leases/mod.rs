@@ -134,12 +134,12 @@ fn warn_of_missing_settings(network: &v1::Network, set: &LeaseSet) {
         network
             .relationships
             .iter()
-            .any(|ours| ours.server_duid == **duid)
+            .any(|ours| ours.server_duid == **duid || ours.former_server_duids.contains(duid))
     };
     if let Some(duid) = set.server_duid.as_ref().filter(|duid| !is_ours(duid)) {
         output::eprint(format_args!(
             "warning: these leases were assigned under a different server DUID, so their clients will get \
-             no response until they rebind; set server_duid = \"{}\" in the [[relationship]]",
+             no response until they rebind; add \"{}\" to `former_server_duids` in the [[relationship]]",
             hex(duid)
         ));
     }

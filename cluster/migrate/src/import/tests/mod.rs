@@ -110,7 +110,7 @@ fn subnets_become_links_with_their_pools_and_hosts() {
         ]
         .map(|(secs, class)| (secs, class.to_owned()))
     );
-    assert_eq!(wire.pools[0].lifetimes.unwrap().t1_permille, 333);
+    assert_eq!(wire.pools[0].lifetimes.unwrap().t1_secs, 1000);
     assert_eq!(
         wire.pools[1].exclude,
         Some(v1::PrefixExclude {
@@ -204,11 +204,8 @@ fn reports_skipped_parameters_by_line_and_keeps_comments() {
             "46 valid-lifetme"
         ]
     );
-    assert!(
-        report
-            .text(false)
-            .contains("renew-timer: converted to 0.333 of the preferred lifetime (about 999 s)")
-    );
+    let report = report.text(false);
+    assert!(!report.contains("renew-timer") && report.contains("--server-duid for both"));
     for comment in [
         "# The campus.\n",
         "# a third\nt1 =",
@@ -784,4 +781,19 @@ fn a_global_reservation_that_a_pool_ties_to_its_link_is_reported() {
             "{report}"
         );
     }
+}
+
+#[test]
+fn a_link_can_be_added_in_the_short_form() {
+    let mut imported = import(CAMPUS);
+    imported.text += r#"
+[[link]]
+name = "new"
+prefixes = ["2001:db8:9::/64"]
+pool = [{ addresses = "2001:db8:9::/80" }]
+"#;
+
+    let network = network(&imported);
+    assert!(network.link_named("new").is_some());
+    assert_eq!(network.relationships[0].pools.len(), network.pools.len());
 }

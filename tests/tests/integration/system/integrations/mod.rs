@@ -2,6 +2,7 @@
 
 mod bngs;
 mod clients;
+mod dhcpd_files;
 mod dns_server;
 mod dual_stack;
 mod leasequery;

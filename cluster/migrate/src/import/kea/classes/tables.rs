@@ -415,7 +415,8 @@ fn write_lifetimes(class: &Node, stage: Stage, table: &mut Table) {
             class.mark_key_unneeded(kea_key, "has no effect in Kea either");
         } else {
             class.mark_changed(
-                "T1 and T2 follow the class's lifetimes, which unlike in Kea 2.2 also apply to renewals",
+                "T1 and T2 follow the class's lifetimes if they are fractions or would exceed them; unlike in Kea 2.2, the \
+                 lifetimes also apply to renewals",
             );
             table.set_with_comments(key, lifetime(secs), class.comments_of(kea_key));
         }
