@@ -1,23 +1,18 @@
-//! Installs routes in the Linux routing table with iproute2's `ip`. BIRD and FRR can import them from there.
+//! Keeps routes installed in the Linux routing table. BIRD and FRR can import them from there.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt::Write;
 use std::net::Ipv6Addr;
-use std::process::Stdio;
 
-use leasehold_config::parse_prefix_or_address;
+use leasehold_frontend::io::netlink::Netlink;
 use leasehold_proto::types::Prefix;
-use serde::Deserialize;
-use tokio::io::AsyncWriteExt;
-use tokio::process::Command;
 
+use super::netlink::{self, Owner, Route};
 use super::table::{Change, Hop};
 
-/// The routes that this command owns, identified by table and protocol number.
+/// The routes that this command owns.
 #[derive(Debug)]
 pub(super) struct Kernel {
-    table: u32,
-    protocol: u8,
+    owner: Owner,
     /// The next hop towards each relay that is not on-link. Linux does not resolve gateways recursively.
     gateways: BTreeMap<Ipv6Addr, Hop>,
     spared: Spared,
@@ -35,110 +30,51 @@ const METRIC: u32 = 2048;
 
 const MAIN_TABLE: u32 = libc::RT_TABLE_MAIN as u32;
 
-/// A route, or one path of a multipath route.
-#[derive(Default, Deserialize)]
-#[serde(default)]
-struct KernelRoute {
-    dst: String,
-    gateway: Option<Ipv6Addr>,
-    dev: Option<String>,
-    metric: u32,
-    flags: Vec<String>,
-    nexthops: Vec<KernelRoute>,
+/// Runs blocking calls, of which there may be one for each of a million routes.
+async fn in_background<T: Send + 'static>(
+    work: impl FnOnce() -> Result<T, String> + Send + 'static,
+) -> Result<T, String> {
+    tokio::task::spawn_blocking(work)
+        .await
+        .map_err(|error| error.to_string())?
 }
 
-impl KernelRoute {
-    /// The first usable gateway.
-    fn hop(&self) -> Option<Hop> {
-        let is_up = !self
-            .flags
-            .iter()
-            .any(|flag| flag == "dead" || flag == "linkdown");
-        if is_up && let Some(via) = self.gateway {
-            return Some(Hop {
-                via,
-                interface: self.dev.clone(),
-            });
-        }
-        self.nexthops.iter().find_map(Self::hop)
+async fn list(
+    is_wanted: impl Fn(Owner) -> bool + Send + 'static,
+) -> Result<BTreeMap<Prefix, Route>, String> {
+    in_background(|| {
+        netlink::list(is_wanted)
+            .map_err(|error| format!("cannot read the kernel's routes: {error}"))
+    })
+    .await
+}
+
+/// Applies all changes, even if some fail. The error describes the first rejected route.
+fn apply_all(owner: Owner, changes: &[Change]) -> Result<(), String> {
+    let mut socket =
+        Netlink::open().map_err(|error| format!("cannot open a netlink socket: {error}"))?;
+
+    let mut result = Ok(());
+    for change in changes {
+        let applied = netlink::change(&mut socket, owner, change);
+        result = result.and_then(|()| {
+            applied.map_err(|error| match change {
+                (prefix, Some(hop)) => format!("{prefix} via {}: {error}", hop.via),
+                (prefix, None) => format!("{prefix}: {error}"),
+            })
+        });
     }
-}
-
-/// Lists the preferred route for each destination, except the default route.
-async fn list(selector: &str) -> Result<BTreeMap<Prefix, KernelRoute>, String> {
-    let arguments: Vec<_> = ["-json", "route", "show"]
-        .into_iter()
-        .chain(selector.split(' '))
-        .collect();
-    let mut listed = match ip(&arguments, String::new()).await {
-        // `ip` reports this only in its message. `LC_ALL=C` keeps that in English.
-        Err(reason) if reason.contains("table does not exist") => Vec::new(),
-        listed => serde_json::from_slice::<Vec<KernelRoute>>(&listed?)
-            .map_err(|error| format!("cannot parse the output of `ip -json`: {error}"))?,
-    };
-
-    // The route with the lowest metric comes last, and so replaces the others in the map.
-    listed.sort_by_key(|route| std::cmp::Reverse(route.metric));
-    Ok(listed
-        .into_iter()
-        .filter_map(|route| Some((parse_prefix_or_address(&route.dst).ok()?, route)))
-        .collect())
-}
-
-async fn ip(arguments: &[&str], input: String) -> Result<Vec<u8>, String> {
-    let mut command = Command::new("ip");
-    command
-        .arg("-6")
-        .args(arguments)
-        .env("LC_ALL", "C")
-        .stdin(Stdio::piped())
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped());
-    let mut child = command
-        .kill_on_drop(true)
-        .spawn()
-        .map_err(|error| format!("cannot run `ip`: {error}; install iproute2"))?;
-
-    let stdin = child.stdin.take();
-    let write = async move {
-        if let Some(mut stdin) = stdin {
-            // If `ip` exits early, its stderr has the reason.
-            stdin.write_all(input.as_bytes()).await.ok();
-        }
-    };
-    let ((), output) = tokio::join!(write, child.wait_with_output());
-    let output = output.map_err(|error| format!("`ip`: {error}"))?;
-
-    if output.status.success() {
-        return Ok(output.stdout);
-    }
-    Err(String::from_utf8_lossy(&output.stderr)
-        .lines()
-        .take(2)
-        .collect::<Vec<_>>()
-        .join(" "))
-}
-
-/// Names the route in an error of `ip -batch`, which ends with `Command failed -:LINE`.
-fn describe_failure(reason: String, changes: &[Change]) -> String {
-    let line = reason
-        .rsplit_once("-:")
-        .and_then(|(_, line)| line.trim().parse::<usize>().ok());
-    let change = line.and_then(|line| changes.get(line.checked_sub(1)?));
-
-    if let Some((prefix, Some(hop))) = change
-        && let Some((cause, _)) = reason.split_once(" Command failed")
-    {
-        return format!("{prefix} via {}: {cause}", hop.via);
-    }
-    reason
+    result
 }
 
 impl Kernel {
     pub(super) fn new(table: Option<u32>, protocol: u8) -> Self {
         Self {
-            table: table.unwrap_or(MAIN_TABLE),
-            protocol,
+            owner: Owner {
+                table: table.unwrap_or(MAIN_TABLE),
+                protocol,
+                metric: METRIC,
+            },
             gateways: BTreeMap::new(),
             spared: Spared::Only(BTreeSet::new()),
         }
@@ -170,11 +106,10 @@ impl Kernel {
     /// Looks up the relays in this command's table, then in the main table. The default route is ignored, because it
     /// would send the traffic of an unreachable relay back upstream.
     async fn resolve_relays(&mut self, desired: &BTreeMap<Prefix, Hop>) -> Result<(), String> {
-        let mut tables = vec![list(&format!("table {}", self.table)).await?];
-        // Ignore this command's own routes.
-        tables[0].retain(|prefix, route| route.metric != METRIC || !desired.contains_key(prefix));
-        if self.table != MAIN_TABLE {
-            tables.push(list("table main").await?);
+        let own = self.owner;
+        let mut tables = vec![list(move |owner| owner.table == own.table && owner != own).await?];
+        if own.table != MAIN_TABLE {
+            tables.push(list(|owner| owner.table == MAIN_TABLE).await?);
         }
 
         // The longest matching prefix wins.
@@ -185,7 +120,7 @@ impl Kernel {
             let route = tables
                 .iter()
                 .find_map(|table| covering.clone().find_map(|prefix| table.get(&prefix)));
-            Some((relay, route?.hop()?))
+            Some((relay, route.filter(|route| route.is_up)?.hop.clone()?))
         };
 
         let relays: BTreeSet<_> = desired
@@ -199,33 +134,11 @@ impl Kernel {
 
     /// Applies all changes, even if some fail. The error describes the first rejected route.
     pub(super) async fn apply(&self, changes: &[Change]) -> Result<(), String> {
-        let Self {
-            table, protocol, ..
-        } = self;
-        let mut lines = String::new();
-        for (prefix, hop) in changes {
-            let (verb, next_hop) = match hop.as_ref().map(|hop| self.on_link(hop)) {
-                Some(Hop {
-                    via,
-                    interface: Some(name),
-                }) => ("replace", format!("via {via} dev {name} ")),
-                Some(Hop { via, .. }) => ("replace", format!("via {via} ")),
-                None => ("del", String::new()),
-            };
-            // Writing into a String cannot fail.
-            let _ = writeln!(
-                lines,
-                "route {verb} {prefix} {next_hop}table {table} proto {protocol} metric {METRIC}"
-            );
-        }
-
-        if changes.is_empty() {
-            return Ok(());
-        }
-        ip(&["-force", "-batch", "-"], lines)
-            .await
-            .map(drop)
-            .map_err(|reason| describe_failure(reason, changes))
+        let resolve =
+            |(prefix, hop): &Change| (*prefix, hop.as_ref().map(|hop| self.on_link(hop).clone()));
+        let changes = Vec::from_iter(changes.iter().map(resolve));
+        let owner = self.owner;
+        in_background(move || apply_all(owner, &changes)).await
     }
 
     /// Makes the kernel's routes match `desired`. The kernel drops routes when their interface goes down.
@@ -241,28 +154,26 @@ impl Kernel {
         self.install(desired).await
     }
 
-    async fn installed(&self) -> Result<BTreeMap<Prefix, KernelRoute>, String> {
-        list(&format!(
-            "table {} proto {} metric {METRIC}",
-            self.table, self.protocol
-        ))
-        .await
+    async fn installed(&self) -> Result<BTreeMap<Prefix, Route>, String> {
+        let own = self.owner;
+        list(move |owner| owner == own).await
     }
 
     /// The interface of each installed route.
     pub(super) async fn interfaces(&self) -> Result<Vec<(Prefix, String)>, String> {
         let routes = self.installed().await?.into_iter();
         Ok(routes
-            .filter_map(|(prefix, route)| Some((prefix, route.dev?)))
+            .filter_map(|(prefix, route)| Some((prefix, route.hop?.interface?)))
             .collect())
     }
 
     async fn install(&mut self, desired: &BTreeMap<Prefix, Hop>) -> Result<(), String> {
         let installed = self.installed().await?;
         let is_installed = |prefix, hop: &Hop| {
-            installed.get(prefix).is_some_and(|route| {
-                route.gateway == Some(hop.via)
-                    && (hop.interface.is_none() || hop.interface == route.dev)
+            let found = installed.get(prefix).and_then(|route| route.hop.as_ref());
+            found.is_some_and(|found| {
+                found.via == hop.via
+                    && (hop.interface.is_none() || hop.interface == found.interface)
             })
         };
 

@@ -7,6 +7,7 @@
 mod attached;
 mod kernel;
 mod lines;
+mod netlink;
 mod subscribers;
 mod table;
 mod uptime;

@@ -4,13 +4,16 @@
 //! The monitor replaces the whole list after each scan, and increments the generation if anything but a counter has
 //! changed. Readers cache the list, so handling a datagram takes no lock.
 
+use std::collections::BTreeMap;
 use std::net::Ipv6Addr;
 use std::num::NonZeroU32;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use leasehold_proto::time::LocalTime;
 use parking_lot::Mutex;
 
+use super::socket::ServerSocket;
 use super::socket::{ALL_RELAYS_AND_SERVERS, ALL_SERVERS};
 
 /// One interface of the node's configuration.
@@ -60,8 +63,10 @@ pub struct InterfaceHealth {
     pub addresses: Vec<Ipv6Addr>,
     /// `None` if the interface does not exist.
     pub index: Option<NonZeroU32>,
+    /// The index of the VRF that it belongs to.
+    pub vrf: Option<NonZeroU32>,
     pub state: InterfaceState,
-    /// Whether all required multicast groups are joined.
+    /// Whether it can receive: all required multicast groups are joined, and its VRF has a socket.
     pub joined: bool,
     /// A human-readable description of any problem.
     pub problem: Option<String>,
@@ -83,7 +88,16 @@ impl InterfaceHealth {
 #[derive(Debug, Default)]
 pub struct InterfaceTable {
     slots: Mutex<Arc<[Slot]>>,
+    machine: Mutex<Machine>,
     generation: AtomicU64,
+}
+
+/// What a scan finds besides the configured interfaces.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Machine {
+    pub(super) addresses: Vec<Ipv6Addr>,
+    /// By the index of their VRF.
+    pub(super) vrf_sockets: BTreeMap<NonZeroU32, Arc<ServerSocket>>,
 }
 
 #[derive(Clone, Debug)]
@@ -91,8 +105,8 @@ pub(super) struct Slot {
     pub(super) health: InterfaceHealth,
     /// Carried over from scan to scan.
     pub(super) datagrams_received: Arc<AtomicU64>,
-    /// The number of consecutive scans that did not find the interface.
-    pub(super) absent_scans: u32,
+    /// When the interface stops being listed, unless it exists or has its own entry.
+    pub(super) listed_until: LocalTime,
 }
 
 impl InterfaceTable {
@@ -116,7 +130,18 @@ impl InterfaceTable {
         Arc::clone(&self.slots.lock())
     }
 
-    pub(super) fn replace(&self, slots: Arc<[Slot]>, changed: bool) {
+    /// The addresses of all interfaces, configured or not, except link-local ones.
+    #[must_use]
+    pub fn own_addresses(&self) -> Vec<Ipv6Addr> {
+        self.machine.lock().addresses.clone()
+    }
+
+    pub(super) fn vrf_sockets(&self) -> BTreeMap<NonZeroU32, Arc<ServerSocket>> {
+        self.machine.lock().vrf_sockets.clone()
+    }
+
+    pub(super) fn replace(&self, slots: Arc<[Slot]>, machine: Machine, changed: bool) {
+        *self.machine.lock() = machine;
         *self.slots.lock() = slots;
         self.generation.fetch_add(changed.into(), Ordering::AcqRel);
     }
@@ -131,13 +156,15 @@ pub(super) struct SlotFinder {
 }
 
 impl SlotFinder {
-    /// Rebuilds the copy if the table has changed.
-    pub(super) fn refresh(&mut self, table: &InterfaceTable) {
+    /// Rebuilds the copy if the table has changed. Returns whether it has.
+    pub(super) fn refresh(&mut self, table: &InterfaceTable) -> bool {
         let generation = table.generation();
-        if self.generation.replace(generation) != Some(generation) {
+        let has_changed = self.generation.replace(generation) != Some(generation);
+        if has_changed {
             self.slots = table.slots().to_vec();
             self.slots.sort_unstable_by_key(|slot| slot.health.index);
         }
+        has_changed
     }
 
     /// The slot of an interface, if it is a configured one.

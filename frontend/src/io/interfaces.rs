@@ -1,36 +1,44 @@
 //! Monitors interfaces as they appear and disappear, and keeps their multicast groups joined.
 //!
-//! The monitor polls the kernel about five times per second and updates the [`InterfaceTable`]. Each change is logged
-//! and wakes the packet thread. It uses socket calls and `/proc/thread-self/net`, which reflect the process's network
-//! namespace; `/sys/class/net` reflects the namespace that mounted it.
+//! The monitor scans the interfaces when the kernel announces a change, and updates the [`InterfaceTable`]. Each change
+//! is logged and wakes the packet thread. It uses socket calls and `/proc/thread-self/net`, which reflect the process's
+//! network namespace; `/sys/class/net` reflects the namespace that mounted it.
 //!
-//! A group counts as joined only if this socket joined it on the current index and the kernel still lists it. An
+//! A group counts as joined only if the monitor joined it on the current index and the kernel still lists it. An
 //! interface on which IPv6 is disabled and re-enabled keeps its index but loses its groups.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv6Addr;
 use std::num::NonZeroU32;
+use std::os::fd::{AsFd as _, BorrowedFd};
 use std::sync::Arc;
-use std::sync::mpsc::{self, RecvTimeoutError, Sender};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use nix::net::if_::{InterfaceFlags, if_nametoindex};
+use leasehold_proto::time::LocalTime;
+use nix::net::if_::if_nametoindex;
+use nix::poll::{PollFd, PollFlags, ppoll};
 
+use super::clock;
 use super::interface_name::InterfaceName;
 use super::interface_table::{
-    InterfaceConfig, InterfaceHealth, InterfaceState, InterfaceTable, Slot,
+    InterfaceConfig, InterfaceHealth, InterfaceState, InterfaceTable, Machine, Slot,
 };
-use super::socket::{ALL_RELAYS_AND_SERVERS, ALL_SERVERS, ServerSocket, SocketError};
+use super::kernel_view::KernelView;
+use super::memberships::Memberships;
+use super::netlink::Netlink;
+use super::socket::{ALL_RELAYS_AND_SERVERS, ALL_SERVERS, ServerSocket, SocketError, errno};
 use super::waker::Waker;
 
-/// Short enough that carrier loss causes failover as quickly as a frontend failure does (FO-206). A scan takes well
-/// under a millisecond.
+/// The shortest time between scans. Carrier loss must cause failover as quickly as a frontend failure does (FO-206).
 pub const SCAN_PERIOD: Duration = Duration::from_millis(200);
 
-/// How many scans a deleted interface stays listed for if only a pattern matched it. This gives the store time to move
-/// its link to the partner.
-const ABSENT_SCANS_MAX: u32 = 300;
+/// The longest time between scans, which also refresh the error counters and retry failed joins.
+const IDLE_PERIOD: Duration = Duration::from_secs(30);
+
+/// How long a deleted interface stays listed if only a pattern matched it. This gives the store time to move its link
+/// to the partner.
+const ABSENT_LISTED_FOR: Duration = Duration::from_secs(60);
 
 /// The interface monitor. Call [`InterfaceMonitor::scan`] periodically, or spawn it as a thread.
 #[derive(Debug)]
@@ -41,6 +49,9 @@ pub struct InterfaceMonitor {
     entries: Vec<InterfaceConfig>,
     /// The parsed name of each entry.
     names: Vec<InterfaceName>,
+    changes: Netlink,
+    memberships: Memberships,
+    vrf_sockets: BTreeMap<NonZeroU32, Arc<ServerSocket>>,
 }
 
 impl InterfaceMonitor {
@@ -65,12 +76,19 @@ impl InterfaceMonitor {
         }
 
         let names = parse_names(&interfaces)?;
+        let changes = Netlink::watch_interfaces().map_err(|error| SocketError::System {
+            operation: "opening a netlink socket",
+            errno: errno(&error),
+        })?;
         let mut monitor = Self {
             socket,
             table: Arc::default(),
             waker,
             entries: interfaces,
             names,
+            changes,
+            memberships: Memberships::default(),
+            vrf_sockets: BTreeMap::new(),
         };
         monitor.scan();
         Ok(monitor)
@@ -84,6 +102,8 @@ impl InterfaceMonitor {
     /// Scans all interfaces, joins the groups that are missing, and returns whether anything changed. It makes some
     /// system calls but never blocks on the network.
     pub fn scan(&mut self) -> bool {
+        self.changes.discard_changes();
+        let now = clock::now();
         let view = KernelView::read();
         let previous = self.table.slots();
         let previous: BTreeMap<&str, &Slot> = previous
@@ -94,7 +114,7 @@ impl InterfaceMonitor {
         // An interface that was deleted recently stays listed, so that it is reported as absent.
         let recent = previous
             .iter()
-            .filter(|(_, slot)| slot.absent_scans < ABSENT_SCANS_MAX)
+            .filter(|(_, slot)| slot.health.index.is_some() || now < slot.listed_until)
             .map(|(name, _)| *name);
         let selected = expand(
             &self.entries,
@@ -111,7 +131,8 @@ impl InterfaceMonitor {
             let old = old.map(|old| &old.health);
             let new = &slot.health;
             if old.is_none_or(|old| {
-                (old.index, old.state, &old.problem) != (new.index, new.state, &new.problem)
+                (old.index, old.vrf, old.state, &old.problem)
+                    != (new.index, new.vrf, new.state, &new.problem)
             }) {
                 changed = true;
                 log_state(new);
@@ -120,15 +141,59 @@ impl InterfaceMonitor {
             slots.push(slot);
         }
 
-        self.table.replace(slots.into(), changed);
+        let vrfs: BTreeSet<_> = slots.iter().filter_map(|slot| slot.health.vrf).collect();
+        self.vrf_sockets.retain(|vrf, _| vrfs.contains(vrf));
+
+        let addresses = view.addresses.into_values().flatten();
+        let machine = Machine {
+            addresses: addresses
+                .filter(|address| !address.is_unicast_link_local())
+                .collect(),
+            vrf_sockets: self.vrf_sockets.clone(),
+        };
+        changed |= machine.addresses != self.table.own_addresses();
+
+        self.table.replace(slots.into(), machine, changed);
         if changed {
             self.waker.wake();
         }
         changed
     }
 
+    /// Does what is necessary to receive on an interface.
+    fn listen(
+        &mut self,
+        view: &KernelView,
+        config: &InterfaceConfig,
+        index: NonZeroU32,
+        was_joined: bool,
+    ) -> Result<(), SocketError> {
+        if let Some(vrf) = view.vrfs.get(&index.get())
+            && !self.vrf_sockets.contains_key(vrf)
+        {
+            self.vrf_sockets
+                .insert(*vrf, Arc::new(self.socket.open_in_vrf(*vrf)?));
+        }
+
+        for group in groups(config) {
+            let listed = view.memberships.as_ref();
+            if was_joined && listed.is_none_or(|listed| listed.contains(&(index.get(), group))) {
+                continue;
+            }
+
+            self.memberships
+                .join(group, index.get())
+                .map_err(|errno| SocketError::Join {
+                    interface: config.name.clone(),
+                    group,
+                    errno,
+                })?;
+        }
+        Ok(())
+    }
+
     fn scan_one(
-        &self,
+        &mut self,
         view: &KernelView,
         entry: usize,
         config: InterfaceConfig,
@@ -141,20 +206,12 @@ impl InterfaceMonitor {
         {
             // Memberships on a removed interface stay attached to the socket and count towards its limit.
             for group in groups(&config) {
-                self.socket.leave(&group, stale.get());
+                self.memberships.leave(group, stale.get());
             }
         }
 
         let was_joined = old.is_some_and(|old| old.health.joined && old.health.index == index);
-        let membership = index.map(|index| {
-            join_all(
-                &self.socket,
-                &config,
-                index,
-                was_joined,
-                view.memberships.as_ref(),
-            )
-        });
+        let membership = index.map(|index| self.listen(view, &config, index, was_joined));
         let joined = membership == Some(Ok(()));
 
         let state = view.state(&config, index);
@@ -181,6 +238,7 @@ impl InterfaceMonitor {
                 entry,
                 addresses,
                 index,
+                vrf: index.and_then(|index| view.vrfs.get(&index.get()).copied()),
                 state,
                 joined,
                 problem,
@@ -191,32 +249,42 @@ impl InterfaceMonitor {
             datagrams_received: old
                 .map(|old| Arc::clone(&old.datagrams_received))
                 .unwrap_or_default(),
-            absent_scans: match index {
-                Some(_) => 0,
-                None => old.map_or(ABSENT_SCANS_MAX, |old| old.absent_scans.saturating_add(1)),
+            listed_until: match old {
+                Some(old) if old.health.index.is_some() => clock::now() + ABSENT_LISTED_FOR,
+                Some(old) => old.listed_until,
+                None => LocalTime::ZERO,
             },
         }
     }
 
-    /// Spawns a thread that scans every `period` until the handle is dropped.
+    /// Scans after each change until `stop` is stopped.
+    fn run(mut self, period: Duration, stop: &Waker) {
+        while !stop.is_stopping() {
+            let started = clock::now();
+            self.scan();
+
+            // On an access router, thousands of interfaces keep changing. Scans then take a fifth of a core at most.
+            let took = clock::now().saturating_since(started);
+            wait([stop.fd()], period.max(4 * took));
+            wait([stop.fd(), self.changes.as_fd()], IDLE_PERIOD);
+        }
+    }
+
+    /// Spawns a thread that scans at most once per `period`, until the handle is dropped.
     ///
     /// Fails with [`SocketError::System`] if the thread cannot be started.
-    pub fn spawn(mut self, period: Duration) -> Result<InterfaceMonitorThread, SocketError> {
-        let (stop, stopped) = mpsc::channel::<()>();
+    pub fn spawn(self, period: Duration) -> Result<InterfaceMonitorThread, SocketError> {
+        let stop = Waker::new()?;
+        let stopped = stop.clone();
         let thread = std::thread::Builder::new()
             .name("interfaces".to_owned())
-            .spawn(move || {
-                while let Err(RecvTimeoutError::Timeout) = stopped.recv_timeout(period) {
-                    self.scan();
-                }
-            });
-
+            .spawn(move || self.run(period, &stopped));
         let thread = thread.map_err(|e| SocketError::System {
             operation: "starting the interface monitor thread",
-            errno: nix::errno::Errno::from_raw(e.raw_os_error().unwrap_or(0)),
+            errno: errno(&e),
         })?;
         Ok(InterfaceMonitorThread {
-            stop: Some(stop),
+            stop,
             thread: Some(thread),
         })
     }
@@ -225,13 +293,13 @@ impl InterfaceMonitor {
 /// A handle to the monitor thread. Dropping it stops the thread after the current scan.
 #[derive(Debug)]
 pub struct InterfaceMonitorThread {
-    stop: Option<Sender<()>>,
+    stop: Waker,
     thread: Option<JoinHandle<()>>,
 }
 
 impl Drop for InterfaceMonitorThread {
     fn drop(&mut self) {
-        drop(self.stop.take());
+        self.stop.stop();
         if let Some(thread) = self.thread.take() {
             // The panic hook has already reported any panic.
             let _ = thread.join();
@@ -355,131 +423,8 @@ fn groups(config: &InterfaceConfig) -> impl Iterator<Item = Ipv6Addr> + use<> {
     wanted.into_iter().flatten()
 }
 
-fn join_all(
-    socket: &ServerSocket,
-    config: &InterfaceConfig,
-    index: NonZeroU32,
-    was_joined: bool,
-    listed: Option<&BTreeSet<(u32, Ipv6Addr)>>,
-) -> Result<(), SocketError> {
-    for group in groups(config) {
-        let is_member = listed.is_none_or(|listed| listed.contains(&(index.get(), group)));
-        if was_joined && is_member {
-            continue;
-        }
-
-        // If the kernel has dropped a membership, the socket must leave the group first. Otherwise joining fails with
-        // "already a member".
-        socket.leave(&group, index.get());
-        if let Err(errno) = socket.join(&group, index.get()) {
-            return Err(SocketError::Join {
-                interface: config.name.clone(),
-                group,
-                errno,
-            });
-        }
-    }
-    Ok(())
-}
-
-/// A snapshot of the kernel's interface state. Unreadable parts are empty.
-struct KernelView {
-    flags: BTreeMap<String, InterfaceFlags>,
-    addresses: BTreeMap<String, Vec<Ipv6Addr>>,
-    /// Errors and drops, received and sent, by interface.
-    errors: BTreeMap<String, (u64, u64)>,
-    /// Interfaces with a usable link-local address.
-    link_local: BTreeSet<u32>,
-    /// Joined groups by interface index, or `None` if unreadable.
-    memberships: Option<BTreeSet<(u32, Ipv6Addr)>>,
-}
-
-impl KernelView {
-    fn read() -> Self {
-        let mut flags = BTreeMap::new();
-        let mut addresses = BTreeMap::<_, Vec<_>>::new();
-        // IPv4 addresses can have labels such as `eth0:1`, which a pattern must not mistake for interfaces.
-        for found in nix::ifaddrs::getifaddrs()
-            .into_iter()
-            .flatten()
-            .filter(|found| !found.interface_name.contains(':'))
-        {
-            let address = found
-                .address
-                .and_then(|address| Some(address.as_sockaddr_in6()?.ip()));
-            addresses
-                .entry(found.interface_name.clone())
-                .or_default()
-                .extend(address);
-            flags.insert(found.interface_name, found.flags);
-        }
-
-        let errors = std::fs::read_to_string("/proc/thread-self/net/dev").unwrap_or_default();
-        let memberships = std::fs::read_to_string("/proc/thread-self/net/igmp6").ok();
-        let link_local =
-            std::fs::read_to_string("/proc/thread-self/net/if_inet6").unwrap_or_default();
-        Self {
-            link_local: link_local
-                .lines()
-                .filter_map(parse_link_local_line)
-                .collect(),
-            flags,
-            addresses,
-            errors: errors.lines().filter_map(parse_device_line).collect(),
-            memberships: memberships
-                .map(|text| text.lines().filter_map(parse_membership_line).collect()),
-        }
-    }
-
-    fn state(&self, config: &InterfaceConfig, index: Option<NonZeroU32>) -> InterfaceState {
-        let Some(index) = index else {
-            return InterfaceState::Absent;
-        };
-        match self
-            .flags
-            .get(config.name.split(':').next().unwrap_or_default())
-        {
-            // The interface appeared between the two queries. The next scan will pick it up.
-            None => InterfaceState::Down,
-            Some(flags) if !flags.contains(InterfaceFlags::IFF_UP) => InterfaceState::Down,
-            Some(flags) if !flags.contains(InterfaceFlags::IFF_RUNNING) => {
-                InterfaceState::NoCarrier
-            }
-            Some(_) if config.clients && !self.link_local.contains(&index.get()) => {
-                InterfaceState::NoLinkLocal
-            }
-            Some(_) => InterfaceState::Up,
-        }
-    }
-}
-
-/// Reads a line of `net/if_inet6`, all hexadecimal except the name: `address index prefix-length scope flags name`.
-/// Returns the index if the address is link-local and neither tentative nor a duplicate.
-pub(super) fn parse_link_local_line(line: &str) -> Option<u32> {
-    let mut fields = line.split_ascii_whitespace();
-    let address = Ipv6Addr::from_bits(u128::from_str_radix(fields.next()?, 16).ok()?);
-    let index = u32::from_str_radix(fields.next()?, 16).ok()?;
-    let flags = u32::from_str_radix(fields.nth(2)?, 16).ok()?;
-    let usable = flags & (libc::IFA_F_TENTATIVE | libc::IFA_F_DADFAILED) == 0;
-    (usable && address.is_unicast_link_local()).then_some(index)
-}
-
-/// Reads a line of `net/dev`: `name: bytes packets errs drop fifo frame compressed multicast`, followed by eight
-/// numbers for sending. Returns the name, and the sum of `errs` and `drop` for receiving and for sending.
-pub(super) fn parse_device_line(line: &str) -> Option<(String, (u64, u64))> {
-    let (name, numbers) = line.rsplit_once(':')?;
-    let numbers: Vec<u64> = numbers
-        .split_ascii_whitespace()
-        .map_while(|n| n.parse().ok())
-        .collect();
-    let sum = |errs: usize| Some(numbers.get(errs)?.saturating_add(*numbers.get(errs + 1)?));
-    Some((name.trim().to_owned(), (sum(2)?, sum(10)?)))
-}
-
-/// A line of `net/igmp6`: `index name group users flags timer`, the group as 32 hexadecimal digits.
-pub(super) fn parse_membership_line(line: &str) -> Option<(u32, Ipv6Addr)> {
-    let mut fields = line.split_ascii_whitespace();
-    let index = fields.next()?.parse().ok()?;
-    let group = u128::from_str_radix(fields.nth(1)?, 16).ok()?;
-    Some((index, Ipv6Addr::from_bits(group)))
+/// Waits until a descriptor is readable. Returning early only causes another scan.
+fn wait<const N: usize>(fds: [BorrowedFd<'_>; N], timeout: Duration) {
+    let mut fds = fds.map(|fd| PollFd::new(fd, PollFlags::POLLIN));
+    let _ = ppoll(&mut fds, Some(timeout.into()), None);
 }

@@ -12,8 +12,11 @@ mod handler;
 mod interface_name;
 mod interface_table;
 pub mod interfaces;
+mod kernel_view;
 pub(crate) mod link_layer;
+mod memberships;
 pub mod neighbours;
+pub mod netlink;
 pub(crate) mod outbox;
 pub mod packet_loop;
 mod pause;
@@ -25,6 +28,7 @@ mod senders;
 pub mod socket;
 mod stats;
 mod sys;
+mod vrfs;
 mod waker;
 
 #[cfg(test)]

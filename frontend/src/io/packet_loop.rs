@@ -7,6 +7,7 @@
 //! Invariants: a full socket delays a wake-up or deadline by at most one bounded round. Nothing is allocated in
 //! steady state.
 
+use std::os::fd::BorrowedFd;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::thread::JoinHandle;
@@ -16,6 +17,7 @@ use leasehold_frontend_core::engine::overload::Bounds;
 use leasehold_proto::time::LocalTime;
 use nix::errno::Errno;
 use nix::poll::{PollFd, PollFlags, ppoll};
+use smallvec::SmallVec;
 use thiserror::Error;
 
 use super::handler::PacketHandler;
@@ -105,7 +107,9 @@ impl PacketLoop {
             let mut pause = ReadPause::default();
             while !self.waker.is_stopping() {
                 let read_pause = if H::IS_SERVER { pause.get() } else { None };
-                if has_backlog || self.wait(handler.next_deadline(), read_pause)? {
+                if has_backlog
+                    || self.wait(receiver.sockets(), handler.next_deadline(), read_pause)?
+                {
                     let has_more = receiver
                         .round(handler, &mut round)
                         .map_err(PacketLoopError::Receive)?;
@@ -130,8 +134,9 @@ impl PacketLoop {
     ///
     /// A datagram does not end a `pause`. The socket is read however the pause ends, because the responder rule must
     /// see a message before the partner's update for it.
-    fn wait(
-        &self,
+    fn wait<'s>(
+        &'s self,
+        sockets: impl Iterator<Item = BorrowedFd<'s>>,
         deadline: Option<LocalTime>,
         pause: Option<Duration>,
     ) -> Result<bool, PacketLoopError> {
@@ -140,25 +145,22 @@ impl PacketLoop {
             deadline.saturating_since(clock::now()).min(longest)
         });
 
-        let mut fds =
-            [self.socket.fd(), self.waker.fd()].map(|fd| PollFd::new(fd, PollFlags::POLLIN));
-        let polled = if pause.is_some() {
-            &mut fds[1..]
-        } else {
-            &mut fds[..]
-        };
-        match ppoll(polled, Some(timeout.into()), None) {
+        let polled = std::iter::once(self.waker.fd()).chain(sockets.filter(|_| pause.is_none()));
+        let mut fds: SmallVec<[PollFd<'_>; 8]> = polled
+            .map(|fd| PollFd::new(fd, PollFlags::POLLIN))
+            .collect();
+        match ppoll(&mut fds, Some(timeout.into()), None) {
             // An interrupting signal ends the wait, with nothing ready.
             Ok(_) | Err(Errno::EINTR) => {}
             Err(errno) => return Err(PacketLoopError::Wait(errno)),
         }
 
-        let [socket_ready, woken] = fds.map(|fd| fd.any().unwrap_or(true));
-        if woken {
+        let is_ready = |fd: &PollFd<'_>| fd.any().unwrap_or(true);
+        if is_ready(&fds[0]) {
             self.waker.take();
             add(&self.stats.wakeups, 1);
         }
-        Ok(socket_ready || pause.is_some())
+        Ok(pause.is_some() || fds[1..].iter().any(is_ready))
     }
 }
 

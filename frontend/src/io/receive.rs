@@ -72,8 +72,7 @@ pub(super) struct RecvBatch {
     iovecs: Box<[libc::iovec]>,
     headers: Box<[libc::mmsghdr]>,
     envelopes: Vec<ReceivedHeader>,
-    /// The kernel's wrapping drop counter, as last reported.
-    kernel_drops: u32,
+    kernel_drops: Option<u32>,
 }
 
 impl RecvBatch {
@@ -96,7 +95,7 @@ impl RecvBatch {
             iovecs: vec![iovec; BATCH_LEN].into_boxed_slice(),
             headers: vec![sys::zeroed_header(); BATCH_LEN].into_boxed_slice(),
             envelopes: Vec::with_capacity(BATCH_LEN),
-            kernel_drops: 0,
+            kernel_drops: None,
         }
     }
 
@@ -104,6 +103,7 @@ impl RecvBatch {
     #[expect(unsafe_code, reason = "recvmmsg takes raw pointers to the buffers")]
     pub(super) fn receive(&mut self, socket: &ServerSocket) -> Result<usize, Errno> {
         self.envelopes.clear();
+        self.kernel_drops = None;
         self.init_headers();
 
         // SAFETY: `init_headers` has just pointed every header at its own buffers, with their true lengths. `self` is
@@ -119,9 +119,7 @@ impl RecvBatch {
             .unwrap_or_default();
         for (header, name) in self.headers.iter().zip(self.names.iter()).take(received) {
             let control = read_control(&header.msg_hdr);
-            if let Some(drops) = control.drops {
-                self.kernel_drops = drops;
-            }
+            self.kernel_drops = control.drops.or(self.kernel_drops);
 
             let is_inet6 = header.msg_hdr.msg_namelen as usize >= size_of::<libc::sockaddr_in6>()
                 && i32::from(name.sin6_family) == libc::AF_INET6;
@@ -162,8 +160,9 @@ impl RecvBatch {
             })
     }
 
-    /// Datagrams dropped by the kernel for lack of buffer space since the socket was opened, modulo 2^32.
-    pub(super) fn kernel_drops(&self) -> u32 {
+    /// Datagrams dropped by the kernel for lack of buffer space since the socket was opened, modulo 2^32. `None` if
+    /// the last batch did not report them.
+    pub(super) fn kernel_drops(&self) -> Option<u32> {
         self.kernel_drops
     }
 

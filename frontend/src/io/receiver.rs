@@ -8,7 +8,10 @@
 //! Invariant: each round receives and handles a bounded number of datagrams, so wake-ups, timers and the send
 //! deadline (R4) are honoured under any load.
 
+use std::collections::VecDeque;
 use std::net::{Ipv6Addr, SocketAddrV6};
+use std::os::fd::BorrowedFd;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
@@ -45,21 +48,28 @@ struct Envelope {
     arrival_time: LocalTime,
 }
 
+struct Source {
+    socket: Arc<ServerSocket>,
+    /// The kernel's wrapping drop counter, as last reported.
+    kernel_drops: u32,
+}
+
 /// The receiving half of the loop.
 pub(super) struct Receiver<'a> {
-    socket: &'a ServerSocket,
+    socket: &'a Arc<ServerSocket>,
+    /// That socket and those of the VRFs. They are read in turn.
+    sources: VecDeque<Source>,
     interfaces: &'a InterfaceTable,
     stats: &'a PacketStats,
     batch: RecvBatch,
     finder: SlotFinder,
     queue: Option<OverloadQueue<Envelope>>,
     consecutive_errors: u32,
-    kernel_drops: u32,
 }
 
 impl<'a> Receiver<'a> {
     pub(super) fn new(
-        socket: &'a ServerSocket,
+        socket: &'a Arc<ServerSocket>,
         interfaces: &'a InterfaceTable,
         stats: &'a PacketStats,
         overload_queue: Option<([u8; 16], Bounds)>,
@@ -72,7 +82,35 @@ impl<'a> Receiver<'a> {
             finder: SlotFinder::default(),
             queue: overload_queue.map(|(key, bounds)| OverloadQueue::new(key, bounds)),
             consecutive_errors: 0,
-            kernel_drops: 0,
+            sources: VecDeque::new(),
+        }
+    }
+
+    /// Catches up with the interface monitor, and returns the sockets to wait for.
+    pub(super) fn sockets(&mut self) -> impl Iterator<Item = BorrowedFd<'_>> {
+        self.refresh();
+        self.sources.iter().map(|source| source.socket.fd())
+    }
+
+    fn refresh(&mut self) {
+        if !self.finder.refresh(self.interfaces) {
+            return;
+        }
+
+        let old = std::mem::take(&mut self.sources);
+        for socket in self
+            .interfaces
+            .vrf_sockets()
+            .into_values()
+            .chain([Arc::clone(self.socket)])
+        {
+            let known = old
+                .iter()
+                .find(|source| Arc::ptr_eq(&source.socket, &socket));
+            self.sources.push_back(Source {
+                kernel_drops: known.map_or(0, |known| known.kernel_drops),
+                socket,
+            });
         }
     }
 
@@ -107,7 +145,7 @@ impl<'a> Receiver<'a> {
                 }
             });
             add(&stats.datagrams_handled, handled);
-            return Ok(received == BATCH_LEN);
+            return Ok(self.may_have_more(received));
         };
 
         // Drain the socket into the queue, so that urgent datagrams can overtake the others.
@@ -123,7 +161,7 @@ impl<'a> Receiver<'a> {
         }
 
         self.handle_queued(handler, round);
-        Ok(received == BATCH_LEN)
+        Ok(self.may_have_more(received))
     }
 
     /// Passes up to [`HANDLED_PER_ROUND`] queued datagrams to the handler.
@@ -167,10 +205,23 @@ impl<'a> Receiver<'a> {
         store(&stats.datagrams_superseded, shed.superseded);
     }
 
-    /// Receives one batch and returns its size.
+    /// Receives one batch from the next socket that has any datagrams, and returns its size.
     fn receive(&mut self) -> Result<usize, Errno> {
+        self.refresh();
+        for _ in 0..self.sources.len() {
+            self.sources.rotate_left(1);
+            let received = self.receive_from_first()?;
+            if received > 0 {
+                return Ok(received);
+            }
+        }
+        Ok(0)
+    }
+
+    fn receive_from_first(&mut self) -> Result<usize, Errno> {
         let stats = self.stats;
-        let received = match self.batch.receive(self.socket) {
+        let source = &mut self.sources[0];
+        let received = match self.batch.receive(&source.socket) {
             Ok(received) => received,
             Err(errno) => {
                 add(&stats.receive_errors, 1);
@@ -178,19 +229,24 @@ impl<'a> Receiver<'a> {
                 return self.check_error_limit(errno);
             }
         };
-
         self.consecutive_errors = 0;
+
         if received > 0 {
             add(&stats.batches_received, 1);
-            let kernel_drops = self.batch.kernel_drops();
+        }
+        if let Some(drops) = self.batch.kernel_drops() {
+            let before = std::mem::replace(&mut source.kernel_drops, drops);
             add(
                 &stats.datagrams_dropped_by_kernel,
-                kernel_drops.wrapping_sub(self.kernel_drops) as usize,
+                drops.wrapping_sub(before) as usize,
             );
-            self.kernel_drops = kernel_drops;
-            self.finder.refresh(self.interfaces);
         }
         Ok(received)
+    }
+
+    /// Whether to read again without waiting. A partial batch shows only that its own socket is empty.
+    fn may_have_more(&self, received: usize) -> bool {
+        received == BATCH_LEN || received > 0 && self.sources.len() > 1
     }
 
     fn check_error_limit(&self, errno: Errno) -> Result<usize, Errno> {

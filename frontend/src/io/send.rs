@@ -93,7 +93,8 @@ impl SendBatch {
             } else {
                 *control = packet_info(path);
                 header.msg_control = std::ptr::from_mut(control).cast();
-                header.msg_controllen = size_of::<PacketInfoControl>();
+                // With the padding, Linux would allocate memory for each reply, which can fail.
+                header.msg_controllen = CONTROL_LEN;
             }
             header.msg_flags = 0;
             count += 1;

@@ -1,16 +1,13 @@
-//! The server's UDP socket and its multicast memberships (RFC 9915 §7.1, §7.2; SV-101).
+//! The server's UDP socket (RFC 9915 §7.1, §7.2; SV-101).
 //!
-//! The socket is non-blocking and IPv6-only, and reports packet information with every datagram. It receives
-//! multicast only for groups that it has joined (IPV6_MULTICAST_ALL off).
-//!
-//! Linux does not check on which interface a group was joined. If this socket joined a group on one interface and
-//! another process joined it on another, datagrams arrive from both. The packet loop drops those from the wrong
-//! interface.
+//! The socket is non-blocking and IPv6-only, and reports packet information with every datagram. It receives multicast
+//! for every group that any process has joined on any interface. The packet loop drops what is not configured.
 //!
 //! SO_REUSEADDR stays off. With it, a second DHCPv6 server on the host would start and silently take the first one's
 //! unicast packets. Frontends that share a host must bind one address each or use network namespaces.
 
 use std::net::{Ipv6Addr, SocketAddrV6};
+use std::num::NonZeroU32;
 use std::os::fd::{AsFd, BorrowedFd};
 
 use nix::errno::Errno;
@@ -106,7 +103,9 @@ pub enum SocketError {
 
 fn join_remedy(errno: Errno) -> &'static str {
     match errno {
-        Errno::ENOMEM | Errno::ENOBUFS => "raise the sysctl net.core.optmem_max",
+        Errno::ENOMEM | Errno::ENOBUFS => {
+            "the kernel is short of memory, or net.core.optmem_max is below 10240"
+        }
         Errno::ENODEV | Errno::EINVAL | Errno::EADDRNOTAVAIL => {
             "check that IPv6 is enabled on it (sysctl net.ipv6.conf.*.disable_ipv6) and its MTU is at \
              least 1280"
@@ -125,6 +124,33 @@ pub struct ServerSocket {
 impl ServerSocket {
     /// Opens and binds the socket. [`super::interfaces::InterfaceMonitor`] joins the multicast groups later.
     pub fn open(config: &SocketConfig) -> Result<Self, SocketError> {
+        Self::bind(Self::unbound(config.receive_buffer_len)?, config.local)
+    }
+
+    /// Opens a socket that receives for the same address and port in a VRF. This one can send there as well.
+    pub(super) fn open_in_vrf(&self, vrf_index: NonZeroU32) -> Result<Self, SocketError> {
+        // The kernel reports twice the requested size.
+        let socket = Self::unbound(self.receive_buffer_len()? / 2)?;
+        with_context(
+            "binding a socket to the VRF",
+            socket.bind_device_by_index_v6(Some(vrf_index)),
+        )?;
+
+        // Both sockets must allow sharing the port, but only while the second one binds.
+        let share = |socket: &Socket, is_on| {
+            with_context("setting SO_REUSEADDR", socket.set_reuse_address(is_on))
+        };
+        share(&socket, true)?;
+        share(&self.socket, true)?;
+        let bound = Self::bind(socket, self.local);
+        share(&self.socket, false)?;
+
+        let bound = bound?;
+        share(&bound.socket, false)?;
+        Ok(bound)
+    }
+
+    fn unbound(receive_buffer_len: usize) -> Result<Socket, SocketError> {
         let socket =
             Socket::new(Domain::IPV6, Type::DGRAM, Some(Protocol::UDP)).map_err(
                 |e| match errno(&e) {
@@ -141,10 +167,6 @@ impl ServerSocket {
             socket.set_nonblocking(true),
         )?;
         with_context("setting IPV6_V6ONLY", socket.set_only_v6(true))?;
-        with_context(
-            "clearing IPV6_MULTICAST_ALL",
-            socket.set_multicast_all_v6(false),
-        )?;
         // A server sends no multicast. If it ever did by mistake, the packet would stay on the link.
         with_context(
             "setting IPV6_MULTICAST_HOPS",
@@ -170,10 +192,10 @@ impl ServerSocket {
 
         // Only CAP_NET_ADMIN allows more than net.core.rmem_max. Without it the kernel uses that limit and reports no
         // error.
-        if setsockopt(&socket, sockopt::RcvBufForce, &config.receive_buffer_len).is_err() {
+        if setsockopt(&socket, sockopt::RcvBufForce, &receive_buffer_len).is_err() {
             with_context(
                 "setting SO_RCVBUF",
-                socket.set_recv_buffer_size(config.receive_buffer_len),
+                socket.set_recv_buffer_size(receive_buffer_len),
             )?;
         }
         if setsockopt(&socket, sockopt::SndBufForce, &SEND_BUFFER_LEN).is_err() {
@@ -183,7 +205,10 @@ impl ServerSocket {
             )?;
         }
 
-        let local = config.local;
+        Ok(socket)
+    }
+
+    fn bind(socket: Socket, local: SocketAddrV6) -> Result<Self, SocketError> {
         socket
             .bind(&SockAddr::from(local))
             .map_err(|e| match errno(&e) {
@@ -215,21 +240,6 @@ impl ServerSocket {
         with_context("reading SO_RCVBUF", self.socket.recv_buffer_size())
     }
 
-    /// Joins a group on an interface. Idempotent.
-    pub(super) fn join(&self, group: &Ipv6Addr, interface_index: u32) -> Result<(), Errno> {
-        match self.socket.join_multicast_v6(group, interface_index) {
-            Ok(()) => Ok(()),
-            Err(e) if errno(&e) == Errno::EADDRINUSE => Ok(()),
-            Err(e) => Err(errno(&e)),
-        }
-    }
-
-    /// Leaves a group on an interface, which may no longer exist. Idempotent.
-    pub(super) fn leave(&self, group: &Ipv6Addr, interface_index: u32) {
-        // Fails only if the socket is not a member.
-        let _ = self.socket.leave_multicast_v6(group, interface_index);
-    }
-
     pub(super) fn fd(&self) -> BorrowedFd<'_> {
         self.socket.as_fd()
     }
@@ -242,6 +252,6 @@ fn with_context<T>(operation: &'static str, result: std::io::Result<T>) -> Resul
     })
 }
 
-fn errno(error: &std::io::Error) -> Errno {
+pub(super) fn errno(error: &std::io::Error) -> Errno {
     Errno::from_raw(error.raw_os_error().unwrap_or(0))
 }

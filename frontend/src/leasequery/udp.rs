@@ -54,8 +54,8 @@ impl UdpQueries {
         }
     }
 
-    /// Consumes the datagram if it is a Leasequery. Returns whether it was.
-    pub(crate) fn try_handle(&self, packet: &Received<'_>) -> bool {
+    /// Consumes the datagram if it is a Leasequery. Returns whether it was. `vrf_index` is 0 outside any VRF.
+    pub(crate) fn try_handle(&self, packet: &Received<'_>, vrf_index: u32) -> bool {
         if type_of(packet.bytes) != Some(msg::LEASEQUERY) {
             return false;
         }
@@ -80,7 +80,7 @@ impl UdpQueries {
             interface_index: if from.is_unicast_link_local() {
                 packet.interface_index
             } else {
-                0
+                vrf_index
             },
             source: (!packet.destination.is_multicast()).then_some(packet.destination),
         };

@@ -8,18 +8,20 @@
 //! loading millions of leases barely delays packets. If the store falls behind, the connection is dropped, and the
 //! engine resends its unacknowledged batches later.
 
+use std::net::Ipv6Addr;
 use std::sync::{Arc, mpsc as std_mpsc};
 use std::time::Duration;
 
 use leasehold_frontend_core::engine::budget::{StoreReachability, SurvivalBudget};
 use leasehold_frontend_core::engine::leases::{Notification, PAUSE_MAX};
-use leasehold_frontend_core::engine::{Counters, Engine, EngineStatus, Packet, ReplySink, ReplyTo};
+use leasehold_frontend_core::engine::{Counters, Engine, EngineStatus, Packet};
 use leasehold_model::session::{FromStore, ToStore};
 use leasehold_proto::time::LocalTime;
 use leasehold_proto::v1::{ProcessInfo, Warning, WarningCode};
 use tokio::sync::{mpsc, watch};
 
 use super::config::FrontendInterface;
+use super::health::interface_problems;
 use super::health::{RecentRelays, interface_reports, unserved_link_reports};
 use super::host_lock::HostLock;
 use super::journal_files::JournalFiles;
@@ -30,6 +32,7 @@ use super::relay_log::RelayLog;
 use super::reporter::Reporter;
 use super::send_log::SendLog;
 use super::shed::ShedReporter;
+use super::sink::Vrfs;
 use super::status_socket::LatestBudget;
 use super::survival_log::SurvivalLog;
 use super::tick_timer::TickTimer;
@@ -37,8 +40,7 @@ use super::unanswered::Unanswered;
 use crate::io::clock::{self, ClockPair, PAUSE_SUSPECTED_AFTER, wall_time};
 use crate::io::link_layer::LinkLayerResolver;
 use crate::io::{
-    InterfaceTable, Outbox, PacketCounts, PacketHandler, PacketStats, Received, ReplyPath,
-    SendLimit,
+    InterfaceTable, Outbox, PacketCounts, PacketHandler, PacketStats, Received, SendLimit,
 };
 use crate::leasequery::UdpQueries;
 use crate::session::{FromSession, SendError, SessionState, StoreSender};
@@ -120,6 +122,9 @@ pub struct EngineHandler {
     batch_started: bool,
     /// The interface table generation last passed to the engine.
     generation: Option<u64>,
+    vrfs: Vrfs,
+    /// The interfaces that cannot receive, for `leasehold status`.
+    interface_problems: Vec<Warning>,
     clocks: ClockPair,
     relays: RecentRelays,
     /// The engine's relayed message count before the current packet.
@@ -161,6 +166,8 @@ impl EngineHandler {
             to_store: Vec::new(),
             batch_started: false,
             generation: None,
+            vrfs: Vrfs::default(),
+            interface_problems: Vec::new(),
             clocks: ClockPair::sample(),
             relays: RecentRelays::default(),
             relayed: 0,
@@ -233,11 +240,25 @@ impl EngineHandler {
         self.generation = Some(generation);
 
         let network = self.parts.engine.network().map(AsRef::as_ref);
-        let found = self.parts.table.health().into_iter();
+        let found = self.parts.table.health();
+        self.vrfs = Vrfs::new(&found);
+        self.interface_problems = interface_problems(&found);
+
         let interfaces = found
+            .into_iter()
             .map(|found| self.parts.interfaces[found.entry].apply(found, network))
             .collect();
         self.parts.engine.set_interfaces(interfaces);
+
+        let addresses = self
+            .parts
+            .table
+            .own_addresses()
+            .into_iter()
+            .map(Ipv6Addr::to_bits);
+        self.parts
+            .engine
+            .set_own_addresses(&Vec::from_iter(addresses));
         // Report at once, so that the next heartbeat carries the change.
         self.report_due = LocalTime::ZERO;
     }
@@ -307,7 +328,9 @@ impl EngineHandler {
 
     /// Applies one message from the store, and acts on the notifications that it causes.
     fn apply_message(&mut self, now: LocalTime, message: FromStore, out: &mut Outbox) {
-        self.parts.engine.apply(now, message, &mut Sink(out));
+        self.parts
+            .engine
+            .apply(now, message, &mut self.vrfs.sink(out));
         self.reporter.log_notifications(&self.parts.engine, now);
 
         if self.was_notified(&Notification::ClocksStalled) {
@@ -463,6 +486,8 @@ impl EngineHandler {
             &metrics.counters,
             &engine.ignored_relays(now),
         ));
+        report.add_problems(self.interface_problems.iter().cloned());
+        report.add_problems(self.send_log.problems(now));
         report.add_problems(
             self.journal_problem()
                 .map(|text| Warning::new(WarningCode::JournalUnavailable, text)),
@@ -502,7 +527,7 @@ impl PacketHandler for EngineHandler {
             .parts
             .queries
             .as_ref()
-            .is_some_and(|queries| queries.try_handle(packet))
+            .is_some_and(|queries| queries.try_handle(packet, self.vrfs.of(packet.interface_index)))
         {
             return;
         }
@@ -526,7 +551,9 @@ impl PacketHandler for EngineHandler {
             datagram = resolved;
         }
 
-        self.parts.engine.handle(now, &datagram, &mut Sink(out));
+        self.parts
+            .engine
+            .handle(now, &datagram, &mut self.vrfs.sink(out));
         // The engine's count rises if this was a valid relayed message.
         let relayed = self.parts.engine.counters().relayed;
         if relayed != self.relayed {
@@ -558,7 +585,7 @@ impl PacketHandler for EngineHandler {
             for message in resolver.take_ready(now) {
                 self.parts
                     .engine
-                    .handle(now, &message.packet(), &mut Sink(out));
+                    .handle(now, &message.packet(), &mut self.vrfs.sink(out));
             }
         }
 
@@ -571,9 +598,9 @@ impl PacketHandler for EngineHandler {
         {
             self.parts
                 .engine
-                .working_set_synced(now, version, &mut Sink(out));
+                .working_set_synced(now, version, &mut self.vrfs.sink(out));
         }
-        self.parts.engine.tick(now, &mut Sink(out));
+        self.parts.engine.tick(now, &mut self.vrfs.sink(out));
         if let Some(queries) = &mut self.parts.queries {
             queries.tick(self.parts.engine.network(), out);
         }
@@ -641,24 +668,5 @@ fn record_count(message: &FromStore) -> usize {
         FromStore::Entry(entry) => entry.events.len(),
         FromStore::ClientLeases { leases, .. } => leases.len(),
         _ => 0,
-    }
-}
-
-/// Lets the engine write into the outbox.
-struct Sink<'o>(&'o mut Outbox);
-
-impl ReplySink for Sink<'_> {
-    fn begin(&mut self) -> &mut Vec<u8> {
-        self.0.begin()
-    }
-
-    fn commit(&mut self, to: ReplyTo) {
-        let destination = std::net::SocketAddrV6::new(to.address, to.port, 0, 0);
-        // The outbox counts a refused reply, and the packet loop reads that count.
-        let _ = self.0.commit(ReplyPath {
-            destination,
-            interface_index: to.interface_index,
-            source: to.source,
-        });
     }
 }

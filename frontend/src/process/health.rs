@@ -1,11 +1,12 @@
 //! The interface and relay status sent in heartbeats, which the store's leader evaluates (RFC 7031 §4.7).
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv6Addr;
 use std::time::Duration;
 
 use leasehold_model::session::InterfaceHealth as ReportedHealth;
 use leasehold_proto::time::LocalTime;
+use leasehold_proto::v1::{Warning, WarningCode};
 
 use crate::io::{InterfaceHealth, InterfaceState};
 use leasehold_frontend_core::engine::{Interface, UnservedInterface};
@@ -23,12 +24,13 @@ pub(super) fn interface_reports(
     configured: &[Interface],
     open_to_clients: &[String],
 ) -> Vec<ReportedHealth> {
-    let link_of = |name: &str| {
-        configured
-            .iter()
-            .find(|i| i.name == name)
-            .and_then(|i| i.link.clone())
-    };
+    let links: BTreeMap<&str, &String> = configured
+        .iter()
+        .filter_map(|interface| Some((interface.name.as_str(), interface.link.as_ref()?)))
+        .collect();
+    let open_to_clients = BTreeSet::from_iter(open_to_clients);
+    let link_of = |name: &str| links.get(name).copied().cloned();
+
     let reports = interfaces.into_iter().map(|health| ReportedHealth {
         present: health.state != InterfaceState::Absent,
         // A missing link-local address or multicast group is reported as no carrier, because clients get no answer
@@ -41,6 +43,24 @@ pub(super) fn interface_reports(
         errors: health.errors_received.saturating_add(health.errors_sent),
     });
     reports.collect()
+}
+
+/// Says why the first few interfaces that are up cannot receive.
+pub(super) fn interface_problems(interfaces: &[InterfaceHealth]) -> Vec<Warning> {
+    const SHOWN_MAX: usize = 3;
+
+    let problem = |interface: &InterfaceHealth| {
+        let text = format!(
+            "interface {} is not served: {}",
+            interface.config.name,
+            interface.problem.as_ref()?
+        );
+        Some(Warning::new(WarningCode::ClientsUnanswered, text))
+    };
+    let deaf = interfaces
+        .iter()
+        .filter(|interface| interface.state == InterfaceState::Up && !interface.joined);
+    deaf.filter_map(problem).take(SHOWN_MAX).collect()
 }
 
 /// Reports each link that is unserved because of a mistyped `link` as having no carrier, so that the leader shows it
@@ -151,6 +171,7 @@ mod tests {
                 site: true,
             },
             entry: 0,
+            vrf: None,
             addresses: Vec::new(),
             index: NonZeroU32::new(2),
             state,

@@ -26,6 +26,7 @@ mod reporter;
 mod saved_files;
 mod send_log;
 mod shed;
+mod sink;
 pub mod status_socket;
 mod survival_log;
 mod tick_timer;

@@ -1,10 +1,11 @@
-//! Logs send failures with their count and a suggested fix, at most once per minute for each cause. Failed replies
-//! are not resent, because clients retransmit.
+//! Logs send failures with their count and a suggested fix, at most once per minute for each cause, and tells
+//! `leasehold status` while they last. Failed replies are not resent, because clients retransmit.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use leasehold_proto::time::LocalTime;
+use leasehold_proto::v1::{Warning, WarningCode};
 use nix::errno::Errno;
 
 use crate::io::{PacketCounts, SendFailures, neighbours};
@@ -38,21 +39,65 @@ impl Throttle {
     }
 }
 
+/// A client that gets no response causes this many failures within seconds. Fewer may come from one stray packet.
+const REPORTED_FAILURES_MIN: u64 = 3;
+
+/// The failures with one cause.
+#[derive(Debug)]
+struct Cause {
+    latest: SendFailures,
+    /// When the count last rose.
+    at: LocalTime,
+    /// The count before the current series, in which failures are less than [`LOG_INTERVAL`] apart.
+    count_before: u64,
+    throttle: Throttle,
+}
+
+impl Cause {
+    fn is_recent(&self, now: LocalTime) -> bool {
+        now.saturating_since(self.at) < LOG_INTERVAL
+    }
+
+    fn update(&mut self, now: LocalTime, failures: SendFailures) {
+        if failures.count > self.latest.count {
+            if !self.is_recent(now) {
+                self.count_before = self.latest.count;
+            }
+            (self.latest, self.at) = (failures, now);
+        }
+    }
+}
+
 #[derive(Debug, Default)]
 pub(super) struct SendLog {
-    failed: BTreeMap<(i32, bool), Throttle>,
+    failed: BTreeMap<(i32, bool), Cause>,
     blocked: Throttle,
 }
 
 impl SendLog {
+    pub(super) fn problems(&self, now: LocalTime) -> impl Iterator<Item = Warning> {
+        let is_reported = move |cause: &&Cause| {
+            cause.is_recent(now) && cause.latest.count - cause.count_before >= REPORTED_FAILURES_MIN
+        };
+        self.failed.values().filter(is_reported).map(|cause| {
+            let text = format!("responses cannot be sent: {}", remedy(&cause.latest));
+            Warning::new(WarningCode::ClientsUnanswered, text)
+        })
+    }
+
     /// Logs new failures, subject to the rate limit.
     pub(super) fn log(&mut self, now: LocalTime, failures: &[SendFailures], counts: &PacketCounts) {
         for failure in failures {
-            let throttle = self
-                .failed
-                .entry((failure.errno as i32, failure.explicit_source))
-                .or_default();
-            if let Some(lost) = throttle.poll(now, failure.count) {
+            let key = (failure.errno as i32, failure.explicit_source);
+            let cause = self.failed.entry(key).or_insert(Cause {
+                latest: *failure,
+                at: now,
+                count_before: 0,
+                throttle: Throttle::default(),
+            });
+            cause.update(now, *failure);
+
+            if let Some(lost) = cause.throttle.poll(now, failure.count) {
                 let error = std::io::Error::from(failure.errno);
                 // Log reference: The kernel could not send responses, usually because of a missing route, a
                 // firewall rule, a full neighbour table or a removed address. The message includes the cause
@@ -108,7 +153,7 @@ fn remedy(failure: &SendFailures) -> String {
         Errno::ENETDOWN | Errno::ENODEV | Errno::ENXIO => {
             "the outgoing interface is down or was removed".to_owned()
         }
-        _ => "clients will retransmit".to_owned(),
+        errno => format!("{}; clients will retransmit", errno.desc()),
     }
 }
 

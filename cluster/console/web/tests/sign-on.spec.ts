@@ -50,6 +50,12 @@ test("a user signs in with OpenID Connect, and the audit log names them", async 
   await expect(page.getByText("Ada@example.net (admin)")).toBeVisible();
 });
 
+test("a prefix in a path reaches the API", async ({ page }) => {
+  await signIn(page, "Ada");
+  const response = await page.request.get(`${PROXY}/v1/leases/2001:db8:77::%2F56`);
+  expect(await response.json()).toMatchObject({ code: "not_found" });
+});
+
 test("users cannot choose their own name or groups", async ({ page }) => {
   await page.context().setExtraHTTPHeaders({
     "X-Forwarded-User": "Ada",

@@ -1,7 +1,7 @@
 //! Tests that need no socket: clock arithmetic, the outbox, the waker, `/proc` parsing and interface names.
 
 use super::super::clock::{self, ClockPair};
-use super::super::interfaces::{parse_device_line, parse_link_local_line, parse_membership_line};
+use super::super::kernel_view::{parse_device_line, parse_link_local_line, parse_membership_line};
 use super::super::outbox::{BYTES_MAX, REPLIES_MAX, REPLY_LEN_MAX};
 use super::super::socket::ALL_RELAYS_AND_SERVERS;
 use super::*;

@@ -4,5 +4,6 @@ mod attached;
 mod clients;
 mod differential;
 mod integrations;
+mod kernel;
 mod migration;
 mod migration_databases;
