@@ -4,7 +4,7 @@
 # ten minutes. Not covered: Docker Engine, the real base image, needrestart and reboots.
 #
 # Usage: scripts/package/test.sh PROGRAM [PART...]
-#   PART      one, unattended, tarball, rpm, site, join,  container (default: all)
+#   PART      one, unattended, tarball, rpm, site, join, migration, container (default: all)
 #   $BASE     the base system. If it is missing, debootstrap creates it for $CODENAME (default: this machine's release)
 #   $BUILT    a directory with both packages and the tarball, prebuilt
 set -euo pipefail
@@ -13,7 +13,7 @@ set -euo pipefail
 program=$(realpath "$1")
 shift
 cd "$(dirname "$0")/../.."
-all_parts=(one unattended tarball rpm site join container)
+all_parts=(one unattended tarball rpm site join migration container)
 [ $# -gt 0 ] || set -- "${all_parts[@]}"
 for part; do [[ " ${all_parts[*]} " = *" $part "* ]] || { echo "the parts are: ${all_parts[*]}" >&2; exit 2; }; done
 
@@ -28,7 +28,11 @@ if [ -z "${PACKAGE_TEST_INSIDE:-}" ]; then
             "$suite" "$BASE.new"
         mv "$BASE.new" "$BASE"
     fi
-    export BASE  PACKAGE_TEST_INSIDE=yes
+    if [[ " $* " = *" migration "* && ! -d $BASE.kea3 ]]; then
+        scripts/test/kea3.sh "$BASE.kea3.new"
+        mv "$BASE.kea3.new" "$BASE.kea3"
+    fi
+    export BASE PACKAGE_TEST_INSIDE=yes
     exec unshare --net --mount --propagation private scripts/package/test.sh "$program" "$@"
 fi
 

@@ -194,6 +194,13 @@ fn the_documented_proxies_pass_edits_watches_and_stale_reads() {
         assert!(written.status.success(), "{program}: {written:?}");
         expect_an_event(&proxy);
 
+        let prefix = curl(&proxy, "/v1/leases/2001:db8:77::%2F56")
+            .arg("--no-fail")
+            .output()
+            .unwrap();
+        let problem = String::from_utf8(prefix.stdout).unwrap();
+        assert!(problem.contains("2001:db8:77::/56"), "{program}: {problem}");
+
         for name in &STORES[..2] {
             site.cluster.kill(name).unwrap();
         }
