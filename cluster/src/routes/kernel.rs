@@ -1,6 +1,7 @@
 //! Keeps routes installed in the Linux routing table. BIRD and FRR can import them from there.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::io::ErrorKind;
 use std::net::Ipv6Addr;
 
 use leasehold_frontend::io::netlink::Netlink;
@@ -59,6 +60,9 @@ fn apply_all(owner: Owner, changes: &[Change]) -> Result<(), String> {
         let applied = netlink::change(&mut socket, owner, change);
         result = result.and_then(|()| {
             applied.map_err(|error| match change {
+                (prefix, Some(hop)) if error.kind() == ErrorKind::HostUnreachable => {
+                    format!("{prefix} via {}: {error}; add a route to the relay other than the default route", hop.via)
+                }
                 (prefix, Some(hop)) => format!("{prefix} via {}: {error}", hop.via),
                 (prefix, None) => format!("{prefix}: {error}"),
             })

@@ -7,7 +7,7 @@ start_kea() {
     cat >"$work/a/root/kea-dhcp6.conf" <<'END'
 { "Dhcp6": {
     "interfaces-config": { "interfaces": ["eth0"] },
-    "lease-database": { "type": "memfile" },
+    "lease-database": { "type": "memfile", "lfc-interval": 0 },
     "renew-timer": 5, "rebind-timer": 3000,
     "subnet6": [{ "id": 1, "subnet": "2001:db8:1::/64", "interface": "eth0",
                   "pools": [{ "pool": "2001:db8:1::100-2001:db8:1::1ff" }] }]

@@ -14,6 +14,8 @@ use crate::clock;
 impl Replica {
     /// Re-evaluates all relationship states, or clears them if this node is not the leader.
     pub(crate) fn refresh_states(&mut self) {
+        self.full_pools
+            .update_skipped(&self.machine, self.manager.taken_addresses());
         if !self.manager.is_leading() {
             self.states = RelationshipStates::default();
             // A follower shows pool usage too, with `--stale` and in its metrics.

@@ -81,7 +81,7 @@ pub(super) fn value(table: &mut Table<'_>, key: &'static str, notation: Notation
             .value
             .unwrap_or(0),
         Notation::Timer if table.is_string(key) => {
-            pack_timer(0, narrow(value(table, key, Notation::Seconds(1))?))
+            pack_timer(0, table.parsed(key, parse_timer)?.value)
         }
         Notation::Timer => {
             let meaning = "a duration such as \"1h\", or a fraction of the preferred lifetime";
@@ -148,6 +148,15 @@ pub(super) fn value(table: &mut Table<'_>, key: &'static str, notation: Notation
         }
         Notation::Time => table.parsed(key, parse_time)?.value,
     })
+}
+
+fn parse_timer(text: &str) -> Result<u32, String> {
+    let lifetime = positive(text)
+        .and_then(|_| parse_lifetime(text))
+        .map_err(|error| format!("{error} (or write a fraction without quotes, such as 0.5)"))?;
+    lifetime
+        .finite_secs()
+        .ok_or_else(|| "must be a finite duration".to_owned())
 }
 
 /// A date starts at midnight UTC, so that a file means the same on every machine.

@@ -122,7 +122,7 @@ impl Engine {
             pool.is_some_and(|pool| pool.in_order || !pool.is_large())
         };
         let announced = addresses.iter().copied().filter(may_be_picked);
-        self.announced_addresses = announced.take(ADDRESSES_MAX).collect();
+        self.announced_addresses = announced.collect();
     }
 
     /// Whether a new lease, host, class or trace may depend on [`Packet::link_layer`]. If not, the shell skips the
@@ -342,7 +342,11 @@ impl Engine {
         for message in out.iter_mut().skip(earlier) {
             if let ToStore::Heartbeat(heartbeat) = message {
                 heartbeat.links = self.exchange.take_link_reports();
-                heartbeat.addresses.clone_from(&self.announced_addresses);
+                let taken = self
+                    .announced_addresses
+                    .iter()
+                    .chain(self.leases.avoided_relays());
+                heartbeat.addresses = taken.copied().take(ADDRESSES_MAX).collect();
             }
         }
 

@@ -9,6 +9,7 @@ use crate::lookup::LinkLookup;
 use crate::options::Options;
 use crate::pool::Pool;
 use leasehold_proto::lifetimes::Timing;
+use leasehold_proto::types::IaKind;
 use leasehold_proto::types::{Duid, FrontendId, LinkId, PoolId, Prefix, RelationshipId};
 use leasehold_proto::v1::{self, Answering, BucketMode};
 use std::collections::{BTreeMap, BTreeSet};
@@ -256,6 +257,28 @@ impl Network {
         self.pools
             .get(*position)
             .filter(|pool| pool.geometry.slot_of(prefix).is_some())
+    }
+
+    /// The addresses in pools that options name. Sixteen bytes never equal one by chance, so the options' types
+    /// do not matter.
+    #[must_use]
+    pub fn addresses_in_options(&self) -> BTreeSet<u128> {
+        let pools = || self.pools.iter().filter(|pool| pool.kind == IaKind::Na);
+        let first = pools().map(|pool| pool.geometry.first_bits()).min();
+        let last = pools().map(|pool| pool.geometry.last_bits()).max();
+        let bounds = first.unwrap_or(u128::MAX)..=last.unwrap_or(0);
+
+        let scopes = std::iter::once(&self.options)
+            .chain(self.links.iter().map(|link| &link.options))
+            .chain(self.pools.iter().map(|pool| &pool.options))
+            .chain(self.classes.iter().map(|class| &class.options));
+        scopes
+            .flat_map(|scope| &scope.values)
+            .flat_map(|option| option.data.windows(size_of::<u128>()))
+            .filter_map(|bytes| bytes.try_into().ok().map(u128::from_be_bytes))
+            .filter(|address| bounds.contains(address))
+            .filter(|address| self.pool_of(Prefix::address(*address)).is_some())
+            .collect()
     }
 
     /// The positions in `pools`, in the order of the pools' ids.

@@ -218,7 +218,7 @@ pub struct Heartbeat {
     pub interfaces: Vec<InterfaceHealth>,
     /// Addresses of relays seen in the last minute. The list is capped.
     pub relays_seen: Vec<u128>,
-    /// The machine's own addresses that lie in pools, up to [`ADDRESSES_MAX`].
+    /// The addresses in pools that belong to this machine or to its relays, up to [`ADDRESSES_MAX`].
     pub addresses: Vec<u128>,
     /// Whether the frontend has finished loading and may make promises. Otherwise its partner answers for it.
     pub serving: bool,

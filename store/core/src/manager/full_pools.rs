@@ -4,7 +4,7 @@ use super::relationships::ClusterEvent;
 use crate::machine::{Machine, PoolFill};
 use leasehold_proto::time::ClusterTime;
 use leasehold_proto::types::PoolId;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 /// Utilisation at which a pool is nearly full.
@@ -23,6 +23,8 @@ pub struct FullPools {
     reported: BTreeMap<String, Reported>,
     /// Slots set aside per pool at the last count.
     set_aside: BTreeMap<PoolId, u128>,
+    /// The addresses that pools skip, and the network version whose options they include.
+    skipped: (u64, BTreeSet<u128>),
     /// Where the next pass starts.
     cursor: PoolId,
     /// Set if the last pass stopped within that pool.
@@ -46,6 +48,17 @@ struct UnfinishedCount {
 }
 
 impl FullPools {
+    /// Adds the addresses that frontends have reported to those that options name.
+    pub fn update_skipped(&mut self, machine: &Machine, reported: impl Iterator<Item = u128>) {
+        if let Some(network) = machine
+            .network()
+            .filter(|network| network.version != self.skipped.0)
+        {
+            self.skipped = (network.version, network.addresses_in_options());
+        }
+        self.skipped.1.extend(reported);
+    }
+
     /// Counts the slots set aside, resuming where the previous pass stopped. Returns whether it reached the last pool.
     pub fn count(&mut self, machine: &Machine) -> bool {
         let mut cost = 0;
@@ -60,7 +73,12 @@ impl FullPools {
                 Some(count) if pool.id == self.cursor => count,
                 _ => UnfinishedCount::default(),
             };
-            let part = machine.count_set_aside(pool.id, earlier.next_slot, RECORDS_PER_PASS);
+            let part = machine.count_set_aside(
+                pool.id,
+                &self.skipped.1,
+                earlier.next_slot,
+                RECORDS_PER_PASS,
+            );
             let slots = earlier.slots + part.slots;
             if let Some(next_slot) = part.next {
                 self.cursor = pool.id;

@@ -159,6 +159,11 @@ impl SessionManager {
         }
     }
 
+    /// The addresses in pools that frontends know to be their own or their relays'.
+    pub fn taken_addresses(&self) -> impl Iterator<Item = u128> {
+        self.relays.all_own_addresses()
+    }
+
     /// The relationships that serve a link.
     pub fn relationships_on(&self, link: LinkId) -> impl Iterator<Item = &Relationship> {
         let ids = self.relationships_by_link.get(&link).into_iter().flatten();

@@ -32,7 +32,7 @@ type List = Option<BTreeSet<u128>>;
 struct RelayLists {
     reported: List,
     announced: List,
-    /// The frontend's own addresses in pools, which its partners must not assign.
+    /// The addresses in pools that belong to its machine or its relays, and that its partners must not assign.
     own: Vec<u128>,
 }
 
@@ -95,6 +95,10 @@ impl Relays {
             self.lists.entry(frontend.clone()).or_default().own = addresses.to_vec();
             self.changed = true;
         }
+    }
+
+    pub(super) fn all_own_addresses(&self) -> impl Iterator<Item = u128> {
+        self.lists.values().flat_map(|lists| &lists.own).copied()
     }
 
     pub(super) fn own_addresses_of(&self, frontend: &FrontendId) -> &[u128] {

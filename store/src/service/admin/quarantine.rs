@@ -55,9 +55,10 @@ impl AdminService {
         let outcome = self.propose(Command::Quarantine(request)).await?;
 
         let mut replica = self.replica.lock();
-        let state = replica
-            .machine
-            .lease(prefix)
+        let lease = lease_covering(&replica.machine, prefix.bits())
+            .or_else(|| replica.machine.lease(prefix));
+        let state = lease
+            .as_ref()
             .map_or("not leased", |lease| lease.state.name());
         let what = match (outcome, action) {
             (Outcome::Quarantined(true), QuarantineAction::End) => "lease taken back".to_owned(),
@@ -82,7 +83,7 @@ impl AdminService {
         };
 
         replica.record_event(&prefix.to_string(), &what, by, false);
-        match replica.machine.lease(prefix) {
+        match lease {
             Some(lease) => Ok(view::lease(&replica, &lease)),
             // The lease was freed immediately, and its pool keeps no record of it.
             None => Ok(v1::LeaseInfo {

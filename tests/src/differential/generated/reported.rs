@@ -75,7 +75,7 @@ const STATEMENTS: &[(&str, Explains)] = &[
     ("a partial name stays partial", |d| {
         d.is("name") && d.ours.as_ref().map(|name| format!(r"{name}\x00")) == d.kea
     }),
-    ("never with an empty name", |d| {
+    ("never returned with an empty name", |d| {
         d.is("name") && d.kea.as_ref().is_some_and(|name| name.ends_with(' '))
     }),
     ("with a single label", |d| {

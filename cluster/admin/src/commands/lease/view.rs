@@ -78,13 +78,12 @@ pub(crate) fn format_details(info: &v1::LeaseInfo, wide: bool) -> String {
 
     if lease.in_quarantine {
         let left = remaining(info.quarantine_until_ms, now);
-        rows.insert(
-            2,
-            (
-                "quarantine",
-                format!("{left} (cannot end before the old lease expires)"),
-            ),
-        );
+        let reason = if info.declined {
+            "declined by the client"
+        } else {
+            "cannot end before the old lease expires"
+        };
+        rows.insert(2, ("quarantine", format!("{left} ({reason})")));
     }
     if let Some(reason) = lease.unconfirmed {
         rows.insert(

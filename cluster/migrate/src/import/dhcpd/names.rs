@@ -345,7 +345,11 @@ impl<'s> Updates<'s> {
             None => match own.get("ddns-hostname") {
                 Some(statement) => constant(statement)?,
                 None => match own.get("fqdn.fqdn") {
-                    Some(statement) => return constant(statement),
+                    // The name is complete, even if it is a single label.
+                    Some(statement) => {
+                        return constant(statement)
+                            .map(|name| if name.contains('.') { name } else { name + "." });
+                    }
                     None if self.style.is_some() => constant(own.get("host-name")?)?,
                     None => return None,
                 },

@@ -63,7 +63,7 @@ const PREFERRED_NOTE: &str =
 const LEASES_NOTE: &str = "unlike in Kea, a first lease and its T1 and T2 can be limited to the pool's `mclt`, T1 and T2 are shortened \
      if an IA cannot be served, and a client's pools also apply to its Information-requests; without \
      `cache-threshold`, every renewal extends the lease, whereas Kea 3 uses 0.25";
-const PROTOCOL_NOTE: &str = "unlike in Kea, Client FQDN is returned only on request and never with an empty name, and a partial name stays \
+const PROTOCOL_NOTE: &str = "unlike in Kea, Client FQDN is never returned with an empty name, and a partial name stays \
      partial if no domain is set; see \"Differences from Kea\" in the manual for the rest of the protocol";
 
 pub(super) fn import(settings: &Settings) -> Result<Imported, String> {

@@ -1,7 +1,6 @@
 //! The addresses that are known to belong to frontends, relays and the servers that options name.
 
 use leasehold_model::network::Network;
-use leasehold_proto::types::{IaKind, Prefix};
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 
@@ -13,28 +12,13 @@ pub(super) struct TakenAddresses {
     in_options: BTreeSet<u128>,
     /// Those of frontends and relays. They are kept until the process exits.
     seen: BTreeSet<u128>,
+    /// The relays among them that this frontend has heard from.
+    pub(super) relays: Vec<u128>,
 }
 
 impl TakenAddresses {
-    /// Finds the pool addresses in the network's options. Sixteen bytes never equal one by chance, so the options' types
-    /// do not matter.
     pub(super) fn set_network(&mut self, network: &Network) {
-        let pools = || network.pools.iter().filter(|pool| pool.kind == IaKind::Na);
-        let first = pools().map(|pool| pool.geometry.first_bits()).min();
-        let last = pools().map(|pool| pool.geometry.last_bits()).max();
-        let bounds = first.unwrap_or(u128::MAX)..=last.unwrap_or(0);
-
-        let scopes = std::iter::once(&network.options)
-            .chain(network.links.iter().map(|link| &link.options))
-            .chain(network.pools.iter().map(|pool| &pool.options))
-            .chain(network.classes.iter().map(|class| &class.options));
-        self.in_options = scopes
-            .flat_map(|scope| &scope.values)
-            .flat_map(|option| option.data.windows(size_of::<u128>()))
-            .filter_map(|bytes| bytes.try_into().ok().map(u128::from_be_bytes))
-            .filter(|address| bounds.contains(address))
-            .filter(|address| network.pool_of(Prefix::address(*address)).is_some())
-            .collect();
+        self.in_options = network.addresses_in_options();
     }
 
     /// Returns whether the address was added.

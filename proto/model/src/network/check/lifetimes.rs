@@ -46,7 +46,10 @@ const VALID_MIN: Field = Field::new("lifetimes.valid_min", |t| t.valid_min_secs)
 const VALID_MAX: Field = Field::new("lifetimes.valid_max", |t| t.valid_max_secs);
 const T1: Field = Field::new("lifetimes.t1", |t| t.t1_permille);
 const T2: Field = Field::new("lifetimes.t2", |t| t.t2_permille);
-const FIELDS: [Field; 8] = [
+const T1_SECS: Field = Field::new("lifetimes.t1", |t| t.t1_secs);
+const T2_SECS: Field = Field::new("lifetimes.t2", |t| t.t2_secs);
+
+const FIELDS: [Field; 9] = [
     PREFERRED,
     PREFERRED_MIN,
     PREFERRED_MAX,
@@ -55,10 +58,11 @@ const FIELDS: [Field; 8] = [
     VALID_MAX,
     T1,
     T2,
+    T1_SECS,
 ];
 
 /// In each pair, the first field may not be larger than the second.
-const ORDERED_PAIRS: [(Field, Field); 8] = [
+const ORDERED_PAIRS: [(Field, Field); 9] = [
     (PREFERRED_MIN, PREFERRED),
     (PREFERRED, PREFERRED_MAX),
     (PREFERRED_MIN, PREFERRED_MAX),
@@ -67,6 +71,7 @@ const ORDERED_PAIRS: [(Field, Field); 8] = [
     (VALID_MIN, VALID_MAX),
     (PREFERRED, VALID),
     (T1, T2),
+    (T1_SECS, T2_SECS),
 ];
 
 /// All of a pool's lifetime settings, as one table.
@@ -199,7 +204,7 @@ pub(super) fn check_timers(c: &mut Checker, item: Item, t1: Timer, t2: Timer) {
             let [t1, t2] = [t1, t2].map(|permille| f64::from(permille) / 1000.0);
             format!(
                 "must not exceed `t2`, and `t2` must not exceed 1 (the whole preferred lifetime): `t1` is \
-                 {t1}, `t2` is {t2}"
+                 {t1}, `t2` is {t2} (the defaults are 0.5 and 0.8)"
             )
         }
         (Timer::Fixed(t1), Timer::Fixed(t2)) if t1 > t2 => {
@@ -249,10 +254,11 @@ pub(super) fn without_inherited_errors(
     // The invalid fields of each table, with their values.
     let mut global = Vec::new();
     let mut links = BTreeMap::<&str, Vec<(Field, u32)>>::new();
-    for error in table_errors {
-        let Some(field) = FIELDS.into_iter().find(|field| field.name == error.field) else {
-            continue;
-        };
+    let fields = table_errors.iter().flat_map(|error| {
+        let named = FIELDS.into_iter().filter(|field| field.name == error.field);
+        named.map(move |field| (error, field))
+    });
+    for (error, field) in fields {
         match error.item {
             Item::Global => global.extend(
                 wire.lifetimes
@@ -281,7 +287,7 @@ pub(super) fn without_inherited_errors(
             .iter()
             .chain(links.get(pool.link.as_str()).into_iter().flatten());
         !POOL_FIELDS.contains(&error.field)
-            || !invalid.any(|(field, secs)| field.of(&effective) == *secs)
+            || !invalid.any(|(field, secs)| *secs != 0 && field.of(&effective) == *secs)
     });
     errors
 }

@@ -8,6 +8,7 @@ use super::overlaps::{any_contains, outermost};
 use crate::expression::Expression;
 use crate::network::error::{Item, NetworkError};
 use crate::network::model::{Link, Network};
+use leasehold_proto::timers::Timer;
 use leasehold_proto::types::{IaKind, Prefix};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -21,7 +22,7 @@ type Warn<'w> = &'w mut dyn FnMut(Item, &'static str, String);
 
 pub(super) fn warnings(network: &Network) -> Vec<NetworkError> {
     let mut warnings = Vec::new();
-    for check in [relays, selectors, classes, pools, without_pools] {
+    for check in [relays, selectors, classes, pools, timers, without_pools] {
         check(network, &mut |item, field, message| {
             warnings.push(NetworkError {
                 item,
@@ -177,6 +178,25 @@ fn alternatives(classes: &[String]) -> impl Iterator<Item = String> {
         .iter()
         .map(|class| format!(" and member('{class}')"))
         .chain(classes.is_empty().then(String::new))
+}
+
+/// A duration that does not fit is replaced silently, which is right for a class's lifetimes, but not for the pool's.
+fn timers(network: &Network, warn: Warn<'_>) {
+    for (i, pool) in network.pools.iter().enumerate() {
+        let sent = pool.timers.of_full_lease(pool.preferred);
+        for (field, timer, sent) in [
+            ("t1", pool.timers.t1, sent.t1),
+            ("t2", pool.timers.t2, sent.t2),
+        ] {
+            if matches!(timer, Some(Timer::Fixed(time)) if time != sent) {
+                let message = format!(
+                    "{}s is sent instead, because `t1` must not exceed `t2`, nor `t2` the preferred lifetime",
+                    sent.to_wire()
+                );
+                warn(Item::Pool(i), field, message);
+            }
+        }
+    }
 }
 
 fn pools(network: &Network, warn: Warn<'_>) {

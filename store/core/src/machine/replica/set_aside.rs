@@ -1,5 +1,5 @@
-//! Finds the unleased slots of a pool that cannot be assigned, because they are reserved, registered or a link's
-//! anycast address.
+//! Finds the unleased slots of a pool that cannot be assigned, because they are reserved, registered or
+//! skipped.
 
 use std::collections::BTreeSet;
 
@@ -33,7 +33,7 @@ impl Machine {
                 .packed(state.pool.geometry.prefix_at(*slot))
                 .is_none_or(|lease| lease.state == LeaseState::Free)
         };
-        self.spans_set_aside(state, 0, usize::MAX)
+        self.spans_set_aside(state, &BTreeSet::new(), 0, usize::MAX)
             .into_iter()
             .flat_map(|(first, last)| first..=last)
             .filter(has_no_lease)
@@ -41,7 +41,13 @@ impl Machine {
     }
 
     /// Counts the slots set aside, from slot `from` on. Stops after `limit` reservations and registrations.
-    pub(crate) fn count_set_aside(&self, id: PoolId, from: u64, limit: usize) -> PartialCount {
+    pub(crate) fn count_set_aside(
+        &self,
+        id: PoolId,
+        skipped: &BTreeSet<u128>,
+        from: u64,
+        limit: usize,
+    ) -> PartialCount {
         let mut count = PartialCount::default();
         let pool = self.pools.get(&id);
         let Some(state) = pool.filter(|state| from <= state.offered_last_slot) else {
@@ -49,7 +55,7 @@ impl Machine {
         };
 
         let geometry = &state.pool.geometry;
-        let spans = self.spans_set_aside(state, from, limit);
+        let spans = self.spans_set_aside(state, skipped, from, limit);
         let mut uncounted = Some(from);
         for (first, last) in &spans {
             // Spans can overlap.
@@ -73,7 +79,13 @@ impl Machine {
     }
 
     /// The first `limit` spans of slots that reach `from` or lie beyond it, leased or not, in order.
-    fn spans_set_aside(&self, state: &PoolState, from: u64, limit: usize) -> Vec<(u64, u64)> {
+    fn spans_set_aside(
+        &self,
+        state: &PoolState,
+        skipped: &BTreeSet<u128>,
+        from: u64,
+        limit: usize,
+    ) -> Vec<(u64, u64)> {
         let geometry = &state.pool.geometry;
         let head = geometry.prefix_at(from);
         let last = geometry.prefix_at(state.offered_last_slot).last_bits();
@@ -90,7 +102,7 @@ impl Machine {
             .map(|(address, _)| Prefix::address(*address));
         let mut prefixes = Vec::from_iter(reserved.take(limit).chain(registered.take(limit)));
 
-        // The anycast address matters only where a pool can fill up. An unused /64 should show as empty.
+        // A skipped address matters only where a pool can fill up. An unused /64 should show as empty.
         if is_small(state)
             && head.is_address()
             && let Some(link) = self
@@ -102,6 +114,12 @@ impl Machine {
                 .iter()
                 .filter(|prefix| prefix.len_bits() < 127);
             prefixes.extend(subnets.map(|prefix| Prefix::address(prefix.bits())));
+            prefixes.extend(
+                skipped
+                    .range(head.bits()..=last)
+                    .copied()
+                    .map(Prefix::address),
+            );
         }
 
         let mut spans = Vec::from_iter(prefixes.iter().filter_map(|prefix| {

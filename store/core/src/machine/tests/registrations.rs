@@ -513,3 +513,24 @@ fn a_large_pool_is_counted_in_several_passes() {
         assert_eq!(pools.fills(&fx.machine).next().unwrap().used, 9002);
     }
 }
+
+#[test]
+fn the_addresses_of_servers_and_relays_count_as_set_aside() {
+    let mut network = network();
+    network.options = Some(v1::DhcpOptions {
+        options: vec![v1::DhcpOption {
+            code: 23,
+            data: address(0x11).bits().to_be_bytes().to_vec(),
+            forced: false,
+        }],
+        ..Default::default()
+    });
+    let mut fx = Fixture::new();
+    fx.configure(&network);
+
+    let mut pools = crate::manager::FullPools::default();
+    let reported = [0x11, 0x12, 0x99].map(|last| address(last).bits());
+    pools.update_skipped(&fx.machine, reported.into_iter());
+    pools.count(&fx.machine);
+    assert_eq!(pools.set_aside(fx.pool()), 2);
+}

@@ -523,6 +523,10 @@ impl Leases {
         self.table.avoid_relay(link_address);
     }
 
+    pub(crate) fn avoided_relays(&self) -> &[u128] {
+        self.table.avoided_relays()
+    }
+
     /// See `LeaseTable::release_unused`.
     pub(crate) fn release_unused(&mut self, now: LocalTime, ia: IaRef<'_>, used: &[Prefix]) {
         self.table.release_unused(&self.session, now, ia, used)

@@ -61,10 +61,11 @@ impl LeaseTable {
         }
     }
 
-    /// Stops assigning the address of a frontend or relay to new clients.
-    pub(in crate::engine::leases) fn avoid(&mut self, address: u128) {
+    /// Stops assigning the address of a frontend or relay to new clients. Returns whether it was not known.
+    pub(in crate::engine::leases) fn avoid(&mut self, address: u128) -> bool {
         let prefix = Prefix::address(address);
-        if self.taken.add(address)
+        let is_new = self.taken.add(address);
+        if is_new
             && let Some(pool) = self
                 .network
                 .pool_of(prefix)
@@ -73,6 +74,7 @@ impl LeaseTable {
         {
             ranges.make_special(prefix);
         }
+        is_new
     }
 
     /// Like [`Self::avoid`], for a link-address. A client may be a relay too, and may forge the address.
@@ -86,9 +88,15 @@ impl LeaseTable {
         let bounds = pool.geometry.first_bits()..=pool.geometry.last_bits();
         if self.records.is_free(prefix)
             && self.taken.within(bounds).nth(TAKEN_PER_POOL_MAX).is_none()
+            && self.avoid(link_address)
         {
-            self.avoid(link_address);
+            self.taken.relays.push(link_address);
         }
+    }
+
+    /// The link-addresses that [`Self::avoid_relay`] has accepted.
+    pub(in crate::engine::leases) fn avoided_relays(&self) -> &[u128] {
+        &self.taken.relays
     }
 
     pub(in crate::engine::leases) fn special_addresses(&self, pool: &Pool) -> SpecialAddresses {

@@ -13,7 +13,7 @@ use crate::machine::tables::{Cluster, LeaseTable, PoolState, PoolTable, Session,
 use leasehold_proto::lease::{Lease, LeaseExtra, LeaseState};
 use leasehold_proto::lifetimes::expires_at;
 use leasehold_proto::sabotage::{Mechanism, is_off};
-use leasehold_proto::time::ClusterTime;
+use leasehold_proto::time::{ClusterTime, Lifetime};
 use leasehold_proto::types::{LogIndex, Prefix, RelationshipId, UpdateSeq};
 use std::time::Duration;
 
@@ -46,7 +46,13 @@ fn quarantine_end(
         return ClusterTime::NEVER;
     };
 
-    let promises_expiry = expires_at(lease.valid_until, lease.valid, &cluster.timing());
+    // A Decline leaves no lifetime, and so needs no margin.
+    let promises_expiry = if lease.valid == Lifetime::ZERO && cluster.format.declines_end_promises()
+    {
+        lease.valid_until
+    } else {
+        expires_at(lease.valid_until, lease.valid, &cluster.timing())
+    };
     let requested = leases.quarantines.get(&lease.prefix).copied();
     requested
         .unwrap_or(lease.state_since + pool.pool.decline_quarantine)
