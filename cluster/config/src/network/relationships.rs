@@ -125,11 +125,12 @@ impl NetworkReader {
         })
     }
 
-    /// Adds each unlisted pool to its link's relationship, or else the implied one, or else the only one without
-    /// `pools`. The rest are left to `[auto]`.
+    /// Adds each unlisted pool to its link's relationship, or else the implied one, or else the only one, or
+    /// else the only one without `pools`. The rest are left to `[auto]`.
     pub(super) fn assign_pools(&mut self, implied: Option<usize>) {
+        let count = self.relationships.len();
         let mut open =
-            (0..self.relationships.len()).filter(|index| !self.relationships[*index].has("pools"));
+            (0..count).filter(|index| count == 1 || !self.relationships[*index].has("pools"));
         let only_open = match (open.next(), open.next()) {
             (Some(index), None) if self.auto.is_none() => Some(index),
             _ => None,

@@ -311,7 +311,10 @@ fn misspelt_option_gets_suggestion() {
 fn timers_in_the_wrong_order_are_refused_with_their_line() {
     let message = errors(&MINIMAL.replace("[auto]", "t1 = 0.9\n[auto]"));
     let at = "n.toml:8: pool[1].t1: must not exceed `t2`, and `t2` must not exceed 1 (the whole preferred lifetime): ";
-    assert_eq!(message, format!("{at}`t1` is 0.9, `t2` is 0.8"));
+    assert_eq!(
+        message,
+        format!("{at}`t1` is 0.9, `t2` is 0.8 (the defaults are 0.5 and 0.8)")
+    );
 }
 
 #[test]

@@ -23,6 +23,8 @@ pub(super) struct Conversion<'k> {
     pub(super) link_names: NameAllocator,
     pub(super) pool_names: NameAllocator,
     pub(super) host_names: NameAllocator,
+    /// Pool names, in the order in which they are tried.
+    pub(super) pools: Vec<String>,
     pub(super) identifiers: Identifiers<'k>,
     /// The global reservations, if Kea looks them up before selecting a subnet.
     pub(super) early_hosts: BTreeMap<Identifier, &'k Node>,

@@ -89,6 +89,7 @@ pub(super) fn import(settings: &Settings) -> Result<Imported, String> {
         link_names: NameAllocator::default(),
         pool_names: NameAllocator::default(),
         host_names: NameAllocator::default(),
+        pools: Vec::new(),
         hosts: Vec::new(),
         origins: Origins::default(),
         global_hosts: Vec::new(),
@@ -269,6 +270,8 @@ impl Conversion<'_> {
         }
 
         let mut table = finish::relationship("kea", settings, preference, duid.as_deref());
+        // The file lists pools in the order of precedence of their options, which can differ.
+        table.set("pools", std::mem::take(&mut self.pools));
         table.comments = self.server.comments_of("server-id");
         table
     }

@@ -95,6 +95,7 @@ impl<'k> Conversion<'k> {
 
             let scopes = [&[pool], &subnet.scopes[..]].concat();
             let own = &scopes[..=inherited_len];
+            self.pools.push(name.clone());
             table.set("classes", self.classes.guard(own));
             let options = self.definitions.options(&scopes, own.len());
             let test = format!("pool('{name}')");
