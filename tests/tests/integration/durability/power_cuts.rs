@@ -157,7 +157,8 @@ impl Site {
 
     /// Generates load, cuts the power, and records what the store had acknowledged.
     fn cut_under_load(&mut self, mut guest: Guest) -> Result<()> {
-        guest.run(&format!("BOOT={}{LOAD}", self.boots))?;
+        let started = guest.run(&format!("BOOT={}{LOAD}", self.boots));
+        started.with_context(|| self.logs())?;
 
         let count = rand::random_range(LEASES_PER_BOOT);
         let deadline = Instant::now() + TIMEOUT;

@@ -199,7 +199,10 @@ fn the_documented_proxies_pass_edits_watches_and_stale_reads() {
             .output()
             .unwrap();
         let problem = String::from_utf8(prefix.stdout).unwrap();
-        assert!(problem.contains("2001:db8:77::/56"), "{program}: {problem}");
+        assert!(
+            problem.contains("no record of 2001:db8:77::"),
+            "{program}: {problem}"
+        );
 
         for name in &STORES[..2] {
             site.cluster.kill(name).unwrap();

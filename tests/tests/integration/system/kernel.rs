@@ -44,7 +44,8 @@ struct Site {
 
 impl Site {
     fn boot(set_up: &str) -> Result<Self> {
-        let dir = tempfile::tempdir()?;
+        // The guest has its own /dev/shm, where the host's temporary directory can be.
+        let dir = tempfile::tempdir_in("/var/tmp")?;
         let mut guest = Guest::boot(dir.path(), &dir.path().join("shared"))?;
         for script in [MACHINE, set_up, START] {
             guest.run(script)?;
