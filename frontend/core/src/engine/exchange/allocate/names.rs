@@ -74,7 +74,7 @@ pub(crate) fn choose(cx: &Context<'_, '_>, plan: &Plan, by_rule: Option<&[u8]>) 
         .and_then(<[u8]>::split_first);
     let from_host = reserved_name(cx);
 
-    // A client that sends no Client FQDN is named only for the DNS, or because it may be told its host's name.
+    // A client that sends no Client FQDN is named only for the DNS, or because its host's name may be sent to it.
     let has_records =
         names.is_some_and(|names| names.updates() && (names.config.unasked || from_host.is_some()));
     let is_told = from_host.is_some() && gets_fqdn_option(cx);
