@@ -167,7 +167,7 @@ fn step(fx: &mut Fixture, script: &mut Script<'_>, last: &mut Option<(Arrival, V
                 .filter(|link| links & (1 << link.0) != 0);
             let relays = (script.coin()).then(|| vec![prefix(5).bits()]);
             fx.send(FromStore::Liveness(Liveness {
-addresses: Vec::new(),
+                addresses: Vec::new(),
                 frontend: FrontendId::new(name).expect("a name"),
                 live: script.coin(),
                 links_down: links_down.collect(),
