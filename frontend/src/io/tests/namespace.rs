@@ -288,7 +288,10 @@ fn patterns_follow_interfaces_and_yield_to_exact_names() {
         assert_eq!(scan(), ["0 vlan1 true", "1 vlan2 true"]);
         ip("link delete vlan1");
         assert_eq!(scan(), ["0 vlan1 false", "1 vlan2 false"]);
-        assert!((0..1000).any(|_| scan() == empty));
+
+        // A deleted interface stays listed for a minute.
+        let pause = || std::thread::sleep(Duration::from_secs(1));
+        assert!((0..90).inspect(|_| pause()).any(|_| scan() == empty));
     });
 }
 
