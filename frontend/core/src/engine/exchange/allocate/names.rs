@@ -77,8 +77,8 @@ pub(crate) fn choose(cx: &Context<'_, '_>, plan: &Plan, by_rule: Option<&[u8]>) 
     // A client that sends no Client FQDN is named only for the DNS, or because its host's name may be sent to it.
     let has_records =
         names.is_some_and(|names| names.updates() && (names.config.unasked || from_host.is_some()));
-    let is_told = from_host.is_some() && gets_fqdn_option(cx);
-    if sent.is_none() && !has_records && !is_told {
+    let gets_host_name = from_host.is_some() && gets_fqdn_option(cx);
+    if sent.is_none() && !has_records && !gets_host_name {
         return None;
     }
 

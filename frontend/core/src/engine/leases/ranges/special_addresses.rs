@@ -2,8 +2,8 @@
 //! of each on-link prefix, whatever its length, and the addresses of known servers and relays. A client that already has
 //! one keeps it.
 //!
-//! A /127 or /128 has no reserved or anycast addresses, because it is a link between two routers or a single host. See RFC 4291 §2.6.1, RFC
-//! 5453 §3 and its IANA registry, and RFC 6164 §5.
+//! A /127 or /128 has no reserved or anycast addresses, because it is a link between two routers or a single host.
+//! See RFC 4291 §2.6.1, RFC 5453 §3 and its IANA registry, and RFC 6164 §5.
 
 use crate::engine::leases::taken::TakenAddresses;
 use leasehold_model::pool::Pool;
