@@ -35,8 +35,12 @@ pub(crate) fn record_lease_change(
     }
 
     // The history ends a pool lease together with the fixed lease at its address, so it needs the next renewal.
+    // The store also rewrites a lease, for example when it moves to another pool, and that is no renewal.
     let is_fixed = new.pool == PoolId(0);
-    let was_overlaid = !is_fixed && activity.overlaid.remove(&new.prefix);
+    let is_rewrite = old.as_ref().is_some_and(|old| {
+        old.state == new.state && old.client_last_contact == new.client_last_contact
+    });
+    let was_overlaid = !is_fixed && !is_rewrite && activity.overlaid.remove(&new.prefix);
     if is_fixed
         && leases
             .get(&new.prefix)

@@ -325,7 +325,28 @@ fn the_history_gets_the_first_renewal_of_a_pool_lease_after_its_reservation() {
     fx.take_changes();
 
     for _ in 0..2 {
+        fx.tick();
         fx.promise(session, address(INSIDE), 1).unwrap();
     }
     assert_eq!(fx.take_changes(), [v1::ChangeKind::Renewed]);
+}
+
+#[test]
+fn moving_a_reserved_lease_to_another_pool_is_no_renewal() {
+    let (mut fx, session) = with_owner();
+    fx.promise(session, address(INSIDE), 1).unwrap();
+    fx.put(host("printer", 1, INSIDE)).unwrap();
+    fx.acknowledge(session);
+    fx.report_now(session, Promise, INSIDE, 1);
+    fx.take_changes();
+    let former_pool = fx.lease(address(INSIDE)).pool;
+
+    let mut changed = network();
+    changed.pools[0].range_bits = Some(1);
+    fx.configure(&changed);
+    fx.acknowledge(session);
+    fx.advance(1);
+
+    assert_ne!(fx.lease(address(INSIDE)).pool, former_pool);
+    assert_eq!(fx.take_changes(), []);
 }
