@@ -11,7 +11,7 @@ CONSOLE := cluster/console/web
 NODE_MODULES := $(CONSOLE)/node_modules/.package-lock.json
 SETUP := scripts/build/setup.sh
 # conda-forge's cargo-deny is older, but saves minutes.
-CARGO_DENY := scripts/build/tool.sh cargo-deny 0.19.0 0.20.2 --locked --all-features --log-level warn check --hide-inclusion-graph
+CARGO_DENY := scripts/build/tool.sh cargo-deny 0.19.0 0.22.3 --locked --all-features --log-level warn check --hide-inclusion-graph
 
 # Keeps make from expanding a `$` in the regular expression.
 override ONLY := $(value ONLY)
@@ -73,7 +73,7 @@ clean: ## remove what was built, except RocksDB and old releases in ~/.cache/lea
 
 book: ## the manual as a searchable site, in target/book
 	@$(SETUP)
-	scripts/build/tool.sh mdbook 0.5.2 0.5.2 build docs --dest-dir "$(abspath $(CARGO_TARGET_DIR))/book"
+	scripts/build/tool.sh mdbook 0.5.2 0.5.4 build docs --dest-dir "$(abspath $(CARGO_TARGET_DIR))/book"
 
 reference: debug-binary ## regenerate the command-line, gRPC, metrics and log references
 	LEASEHOLD_WRITE_DOCS=1 cargo test --locked --lib --test integration -- reference:: every_metric_is_documented

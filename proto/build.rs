@@ -1,12 +1,8 @@
 //! Generates the Protobuf messages with a pure-Rust compiler, so that no `protoc` is needed on the machine.
-//!
-//! Every other crate depends on this one, so the script also refuses a build that the compiler could get wrong.
 
 use std::error::Error;
 use std::fs;
 use std::path::PathBuf;
-
-use rustc_version::Version;
 
 /// High-volume message fields that are generated as raw bytes. The wire format is unchanged. See `lease/direct`.
 const KEPT_ENCODED: [(&str, &str); 7] = [
@@ -21,28 +17,7 @@ const KEPT_ENCODED: [(&str, &str); 7] = [
 /// Descriptor type number of `bytes`.
 const TYPE_BYTES: i32 = 12;
 
-/// The first compiler without rust-lang/rust#158206.
-const FIXED_COMPILER: Version = Version::new(1, 96, 1);
-
-/// Fails an optimised build unless the compiler is fixed, or `scripts/build/rustc-wrapper.sh` avoids its bug.
-fn check_compiler() -> Result<(), Box<dyn Error>> {
-    println!("cargo:rerun-if-env-changed=RUSTC_WRAPPER");
-    let is_optimised = std::env::var("OPT_LEVEL")? != "0";
-    let wrapper = PathBuf::from(std::env::var_os("RUSTC_WRAPPER").unwrap_or_default());
-    let version = rustc_version::version()?;
-
-    if is_optimised && version < FIXED_COMPILER && !wrapper.ends_with("rustc-wrapper.sh") {
-        println!(
-            "cargo::error=Rust {version} can miscompile Leasehold (rust-lang/rust#158206). Use Rust {FIXED_COMPILER} \
-             or later, or build in a clone without setting RUSTC_WRAPPER: `cargo install --locked --path cluster`"
-        );
-    }
-    Ok(())
-}
-
 fn main() -> Result<(), Box<dyn Error>> {
-    check_compiler()?;
-
     println!("cargo:rerun-if-changed=proto");
     // Release builds must not be able to switch off safety rules: see src/sabotage.rs.
     println!("cargo:rustc-check-cfg=cfg(sabotage)");

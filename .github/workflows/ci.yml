@@ -20,7 +20,7 @@ jobs:
     runs-on: ubuntu-latest
     timeout-minutes: 90
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       # The tests need IPv6, namespaces, loop devices, and a /dev/shm that can hold clusters.
       options: >-
         --privileged --init --tmpfs /dev/shm:rw,exec,size=8g
@@ -31,6 +31,9 @@ jobs:
           # The upgrade tests build earlier releases from their commits.
           fetch-depth: 0
           persist-credentials: false
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 26
       - run: make --keep-going test lint test-system
       - uses: actions/upload-artifact@v4
         if: failure()

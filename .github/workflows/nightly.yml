@@ -23,7 +23,7 @@ jobs:
     runs-on: ubuntu-latest
     timeout-minutes: 120
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       # The tests need IPv6, namespaces, loop devices, and a /dev/shm that can hold clusters.
       options: >-
         --privileged --init --tmpfs /dev/shm:rw,exec,size=8g
@@ -34,6 +34,9 @@ jobs:
           # The upgrade tests build earlier releases from their commits.
           fetch-depth: 0
           persist-credentials: false
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 26
       - run: make test-long SUITE=${{ matrix.suite }}
       - uses: actions/upload-artifact@v4
         if: failure()
@@ -47,9 +50,12 @@ jobs:
     runs-on: ubuntu-latest
     timeout-minutes: 30
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
     steps:
       - uses: actions/checkout@v4
         with:
           persist-credentials: false
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 26
       - run: make advisories

@@ -1,5 +1,5 @@
 // Lists leases, adds a host and prints the next lease change, with types from openapi-typescript.
-// Usage: LEASEHOLD_TOKEN=... NODE_EXTRA_CA_CERTS=ca.pem node http-client.js https://dhcp1.example.net:8547
+// Usage: LEASEHOLD_TOKEN=... NODE_EXTRA_CA_CERTS=ca.pem node http-client.ts https://dhcp1.example.net:8547
 import { createInterface } from "node:readline";
 import { Readable } from "node:stream";
 import type { ReadableStream } from "node:stream/web";

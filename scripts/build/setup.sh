@@ -56,7 +56,6 @@ if [ "${1:-}" = interop ]; then
     need golang-github-golang-protobuf-1-5-dev "test -d /usr/share/gocode/src/google.golang.org/protobuf"
     need golang-google-grpc-dev "test -d /usr/share/gocode/src/google.golang.org/grpc"
 fi
-case ${1:-} in interop | console | browser) need npm "command -v npm" ;; esac
 if [ "${1:-}" = browser ]; then
     need chromium 'command -v "${CHROMIUM:-chromium}"'
     need fonts-liberation "test -d /usr/share/fonts/truetype/liberation"
@@ -101,6 +100,11 @@ if $list_only; then echo "${missing[*]}"; exit 0; fi
 
 if ! command -v cargo >/dev/null 2>&1; then
     echo "Rust is missing: install it with rustup (https://rustup.rs), then run this again." >&2
+    exit 1
+fi
+# Debian's Node.js is too old.
+if [[ ${1:-} =~ ^(interop|console|browser)$ ]] && ! node -e 'process.exit(parseInt(process.versions.node) < 26 ? 1 : 0)' 2>/dev/null; then
+    echo "Node.js 26 or later is missing: install it (https://nodejs.org), then run this again." >&2
     exit 1
 fi
 if [ "${#missing[@]}" -eq 0 ]; then exit 0; fi

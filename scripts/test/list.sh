@@ -7,7 +7,7 @@ cd "$(dirname "$0")/../.."
 names() { "$@" --list --format terse | sed -n 's/: test$//p' | sort; }
 
 binaries=$(cargo build --locked --tests --profile "${1:-dev}" --message-format json-render-diagnostics |
-    sed -nE 's|.*"manifest_path":"([^"]*)/Cargo.toml".*"executable":"([^"]*/deps/[^"/]*)".*|\1\t\2|p' | sort -r)
+    sed -nE 's|.*"manifest_path":"([^"]*)/Cargo.toml".*"executable":"([^"]*/out/[^"/]*)".*|\1\t\2|p' | sort -r)
 
 while IFS=$'\t' read -r package binary; do
     all=$(names "$binary")

@@ -21,15 +21,16 @@ exec 9>"$directory/lock"
 flock 9
 if [ ! -x "$directory/leasehold" ]; then
     built=$(realpath -m "${CARGO_TARGET_DIR:-target}")/debug
-    [ -d "$built/deps" ] || built=${built%/*}/long
+    [ -d "$built/build" ] || built=${built%/*}/long
     echo "==> Building the release $commit, once" >&2
     rm -rf "$directory/source"
     mkdir -p "$directory/source/target/debug"
     git archive "$commit" | tar -x -C "$directory/source"
+    cp rust-toolchain.toml "$directory/source/"
     cd "$directory/source"
-    # Most dependencies are the same as today's, and cargo reuses those that it finds compiled with the same settings.
-    if [ -d "$built/deps" ]; then
-        tar -c --format=posix -C "$built" --exclude={'*leasehold*','integration-*'} .fingerprint build deps | tar -x -C target/debug
+    # Cargo reuses the dependencies that it finds compiled in the same version and with the same settings.
+    if [ -d "$built/build" ]; then
+        tar -c --format=posix -C "$built" --exclude='leasehold*' build | tar -x -C target/debug
     fi
     export ROCKSDB_LIB_DIR=${library%/*} CARGO_INCREMENTAL=0
     [[ $library = *.so ]] || export ROCKSDB_STATIC=1

@@ -1,8 +1,6 @@
 //! State machine cost per lease update: new leases and renewals, 512 per entry, on a table of 2^18 relayed leases
 //! for one pair of frontends. Includes generating rows and events, but not Raft or the disk.
 
-#![expect(clippy::unwrap_used, reason = "a benchmark may panic")]
-
 use criterion::{BatchSize, Criterion, Throughput, criterion_group, criterion_main};
 use leasehold_model::session::{RangeRequest, SessionBatch};
 use leasehold_proto::lease::{LeaseExtra, LeaseUpdate, RelayData, UpdateKind};

@@ -31,3 +31,7 @@ pub mod migration;
 pub mod netns;
 pub mod released;
 pub mod table;
+
+// Only the benchmarks use it, but a development dependency cannot be optional.
+#[cfg(feature = "bench")]
+use criterion as _;

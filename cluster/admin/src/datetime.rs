@@ -79,7 +79,7 @@ fn parse_in(text: &str, now: Timestamp, zone: &TimeZone) -> Result<TimeSpan, Str
     } else {
         let day = text
             .parse::<Date>()
-            .and_then(|day| day.to_zoned(zone.clone()))
+            .and_then(|day| day.to_zoned_datetime(zone.clone()))
             .map_err(|_| invalid())?;
         (day.timestamp(), day.tomorrow().map(|next| next.timestamp()))
     };
@@ -119,7 +119,7 @@ pub(crate) fn text(unix_ms: u64) -> String {
         .and_then(|ms| Timestamp::from_millisecond(ms).ok())
     {
         Some(time) => time
-            .to_zoned(TimeZone::system())
+            .to_zoned_datetime(TimeZone::system())
             .strftime("%Y-%m-%d %H:%M:%S%:z")
             .to_string(),
         None => "never".to_owned(),

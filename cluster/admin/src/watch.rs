@@ -31,7 +31,7 @@ pub(crate) async fn run(
     loop {
         match (output::terminal_size(), result) {
             (Some(size), result) if is_table => {
-                let now = jiff::Zoned::now().strftime("%H:%M:%S").to_string();
+                let now = jiff::ZonedDateTime::now().strftime("%H:%M:%S").to_string();
                 let title = format!(
                     "{now}, every {}, {source}. Press Ctrl-C to stop.",
                     format_duration(interval)

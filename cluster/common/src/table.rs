@@ -14,7 +14,7 @@ const INDENT: &str = "     ";
 /// An empty table with these columns.
 pub fn table<const N: usize>(header: [&str; N]) -> Table {
     let mut table = Table::new();
-    table.load_preset(presets::NOTHING).set_header(header);
+    table.load_style(presets::NOTHING).set_header(header);
     table
 }
 
@@ -27,7 +27,7 @@ pub fn brief_text(table: &Table, count: usize, wide: bool) -> String {
     let cut = |row: &Row| row.cell_iter().take(count).cloned().collect::<Vec<_>>();
     let mut brief = Table::new();
     brief
-        .load_preset(presets::NOTHING)
+        .load_style(presets::NOTHING)
         .set_header(table.header().map(cut).unwrap_or_default());
     text(brief.add_rows(table.row_iter().map(cut)))
 }
@@ -35,7 +35,7 @@ pub fn brief_text(table: &Table, count: usize, wide: bool) -> String {
 /// Renders a table with one line for each column, which suits a single row.
 pub fn details(table: &Table) -> String {
     let mut fields = Table::new();
-    fields.load_preset(presets::NOTHING);
+    fields.load_style(presets::NOTHING);
     for row in table.row_iter() {
         let headings = table.header().into_iter().flat_map(Row::cell_iter);
         for (heading, cell) in headings.zip(row.cell_iter()) {

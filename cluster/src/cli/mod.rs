@@ -168,7 +168,6 @@ enum Command {
 }
 
 /// Parses the arguments and runs the command. Usage errors exit with code 2.
-#[must_use]
 pub fn main() -> ExitCode {
     let arguments: Vec<OsString> = std::env::args_os().skip(1).collect();
     let outcome = parse(&arguments).and_then(run);

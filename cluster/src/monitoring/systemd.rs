@@ -10,7 +10,7 @@ pub(super) struct Notifier {
 }
 
 fn notify(states: &[NotifyState<'_>]) {
-    if let Err(error) = sd_notify::notify(false, states) {
+    if let Err(error) = sd_notify::notify(states) {
         tracing::debug!(%error, "failed to notify systemd");
     }
 }

@@ -6,7 +6,7 @@ use std::net::Ipv6Addr;
 use leasehold_proto::types::Prefix;
 use leasehold_proto::v1::{HeldLease, RelayData, RelayPath};
 use rand::rngs::SmallRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use super::subscribers::{Device, Subscribers};
 use super::table::{RouteTable, Router};

@@ -146,7 +146,7 @@ impl PacketLoop {
         });
 
         let polled = std::iter::once(self.waker.fd()).chain(sockets.filter(|_| pause.is_none()));
-        let mut fds: SmallVec<[PollFd<'_>; 8]> = polled
+        let mut fds: SmallVec<PollFd<'_>, 8> = polled
             .map(|fd| PollFd::new(fd, PollFlags::POLLIN))
             .collect();
         match ppoll(&mut fds, Some(timeout.into()), None) {

@@ -144,7 +144,7 @@ impl RecvBatch {
     pub(super) fn iter(&self) -> impl Iterator<Item = Option<Received<'_>>> {
         self.envelopes
             .iter()
-            .zip(self.buffers.chunks_exact(DATAGRAM_LEN_MAX))
+            .zip(self.buffers.as_chunks::<DATAGRAM_LEN_MAX>().0)
             .map(|(envelope, buffer)| {
                 let (source, destination, interface_index) = envelope.addresses?;
                 let bytes = &buffer[..envelope.len];
@@ -167,7 +167,7 @@ impl RecvBatch {
     }
 
     fn init_headers(&mut self) {
-        let buffers = self.buffers.chunks_exact_mut(DATAGRAM_LEN_MAX);
+        let buffers = self.buffers.as_chunks_mut::<DATAGRAM_LEN_MAX>().0;
         let slots = self
             .headers
             .iter_mut()

@@ -6,9 +6,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use leasehold_proto_grpc::text;
-use leasehold_proto_grpc::tls::{TlsFiles, explain_pem};
+use leasehold_proto_grpc::tls::{TlsFiles, crypto_provider, explain_pem};
 use rustls::crypto::CryptoProvider;
-use rustls::crypto::ring::default_provider;
 use rustls::pki_types::pem::{Error, PemObject};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, UnixTime};
 use rustls::server::WebPkiClientVerifier;
@@ -62,7 +61,7 @@ pub(super) async fn wait_for_rejection(
     files: &TlsFiles,
     chain: &[CertificateDer<'_>],
 ) -> rustls::Error {
-    let provider = Arc::new(default_provider());
+    let provider = crypto_provider();
     let accepted_at = UnixTime::now();
 
     let mut checked = None;
@@ -89,7 +88,7 @@ fn changed_at(file: &Path) -> Option<(i64, i64)> {
 
 /// Loads the TLS files. Called for each connection, so they can change without a restart.
 pub(super) fn acceptor(files: &TlsFiles) -> Result<TlsAcceptor, String> {
-    let provider = Arc::new(default_provider());
+    let provider = crypto_provider();
     let verifier = verifier(files, &provider)?;
     let chain = read_pem(&files.cert, "certificate")?;
     let key = read_pem::<PrivateKeyDer<'static>>(&files.key, "private key")?.remove(0);

@@ -16,7 +16,7 @@ pub struct Device {
     /// Unspecified if it is unknown.
     address: Ipv6Addr,
     /// As reported by the relay, without the hardware type. Empty if it is unknown.
-    link_layer: SmallVec<[u8; 8]>,
+    link_layer: SmallVec<u8, 8>,
 }
 
 impl Device {

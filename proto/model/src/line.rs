@@ -36,9 +36,9 @@ pub const PSEUDO_DUID_TYPE: [u8; 2] = [0, 0];
 /// An access line on some link.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Line {
-    pub value: SmallVec<[u8; 64]>,
+    pub value: SmallVec<u8, 64>,
     /// The relays among whose lines the value is unique. Empty if it is unique on the link.
-    pub scope: SmallVec<[u8; 128]>,
+    pub scope: SmallVec<u8, 128>,
     /// How many bytes at the end of `scope` are the addresses of inner relays.
     inner_relays_len: usize,
 }
@@ -170,7 +170,7 @@ impl IdentifyBy {
     #[must_use]
     pub fn line(&self, relay: RelayData<'_>, duid: &[u8]) -> Option<Line> {
         let levels = levels_of(relay.relay_chain);
-        let value: SmallVec<_> = match &self.source {
+        let value: SmallVec<_, _> = match &self.source {
             Source::Option(code) => levels
                 .iter()
                 .rev()
@@ -236,7 +236,7 @@ impl IdentifyBy {
 
 /// A line whose scope is the relays from the server up to the one that added the client's Interface-Id.
 fn line_behind_relays(
-    value: SmallVec<[u8; 64]>,
+    value: SmallVec<u8, 64>,
     relay: RelayData<'_>,
     levels: &[RelayFacts<'_>],
 ) -> Option<Line> {
@@ -244,13 +244,13 @@ fn line_behind_relays(
         .relay_source
         .map_or([0; 16], |(address, _)| address.octets());
     let mut scope = SmallVec::new();
-    scope.extend_from_slice(&source);
+    scope.extend_from_slice_copy(&source);
 
     let last = levels
         .iter()
         .rposition(|level| identifier(level, INTERFACE_ID).is_some())?;
     for (at, level) in levels[..=last].iter().enumerate() {
-        scope.extend_from_slice(&level.link_address);
+        scope.extend_from_slice_copy(&level.link_address);
 
         // The last relay's Interface-Id belongs to the line's value, not to its scope.
         let codes: &[u16] = if at < last {
@@ -260,8 +260,8 @@ fn line_behind_relays(
         };
         for code in codes {
             let id = identifier(level, *code).unwrap_or_default();
-            scope.extend_from_slice(&id.len().to_le_bytes()[..2]);
-            scope.extend_from_slice(id);
+            scope.extend_from_slice_copy(&id.len().to_le_bytes()[..2]);
+            scope.extend_from_slice_copy(id);
         }
     }
 
@@ -269,7 +269,7 @@ fn line_behind_relays(
     let outer_len = scope.len();
     for level in &levels[..last] {
         if level.peer_address != relay.peer_address.octets() {
-            scope.extend_from_slice(&level.peer_address);
+            scope.extend_from_slice_copy(&level.peer_address);
         }
     }
 
@@ -341,7 +341,7 @@ pub(crate) fn hex_pairs(bytes: &[u8]) -> Vec<String> {
 
 /// The levels of a stored relay chain, from the server towards the client.
 #[must_use]
-pub fn levels_of(mut chain: &[u8]) -> SmallVec<[RelayFacts<'_>; 2]> {
+pub fn levels_of(mut chain: &[u8]) -> SmallVec<RelayFacts<'_>, 2> {
     let mut levels = SmallVec::new();
     while let Some(([_type, _hop_count], rest)) = chain.split_first_chunk()
         && let Some((link_address, rest)) = rest.split_first_chunk()

@@ -139,11 +139,11 @@ pub struct LeaseExtra(ThinArc<(), u8>);
 impl LeaseExtra {
     #[must_use]
     pub fn new(relay: Option<RelayData<'_>>, reconfigure: bool, name: Option<&NameState>) -> Self {
-        let mut bytes = SmallVec::<[u8; 256]>::new();
+        let mut bytes = SmallVec::<u8, 256>::new();
         bytes.push(if reconfigure { RECONFIGURE } else { 0 });
         let mut add = |flag: u8, part: &[u8]| {
             bytes[0] |= flag;
-            bytes.extend_from_slice(part);
+            bytes.extend_from_slice_copy(part);
         };
 
         if let Some(name) = name {
@@ -257,17 +257,17 @@ impl LeaseExtra {
 
     /// Combines leading values with the other parts of `fields`. Omits values that are too long for their length byte.
     fn join(values: [&[u8]; 3], fields: Fields<'_>) -> Self {
-        let mut bytes = SmallVec::<[u8; 256]>::from_slice(&fields.0[..1]);
+        let mut bytes = SmallVec::<u8, 256>::from(&fields.0[..1]);
         for (value, flag) in values.into_iter().zip(LEADING) {
             bytes[0] &= !flag;
             if let Ok(len @ 1..) = u8::try_from(value.len()) {
                 bytes[0] |= flag;
                 bytes.push(len);
-                bytes.extend_from_slice(value);
+                bytes.extend_from_slice_copy(value);
             }
         }
 
-        bytes.extend_from_slice(fields.split_leading().1);
+        bytes.extend_from_slice_copy(fields.split_leading().1);
         Self::from_bytes(&bytes)
     }
 

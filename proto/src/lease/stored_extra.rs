@@ -17,7 +17,7 @@ const INLINE_LEN: usize = 23;
 const REFERENCES_MAX: usize = 16_384;
 const REFERENCE_LEN_MAX: usize = 512;
 
-type Buffer = SmallVec<[u8; 256]>;
+type Buffer = SmallVec<u8, 256>;
 
 /// A sequence of runs, each consisting of the number of bytes to keep, the number to replace, and their replacement.
 #[derive(Clone)]
@@ -50,7 +50,7 @@ impl Patch {
             at = start + usize::from(len);
             runs.push(kept);
             runs.push(len);
-            runs.extend_from_slice(&new[start..at]);
+            runs.extend_from_slice_copy(&new[start..at]);
         }
 
         if runs.len() > INLINE_LEN {
@@ -93,7 +93,7 @@ const _: () = assert!(size_of::<Option<StoredExtra>>() <= 32);
 
 impl StoredExtra {
     fn with_bytes<T>(&self, read: impl FnOnce(&[u8]) -> T) -> T {
-        let mut bytes = Buffer::from_slice(self.reference.as_bytes());
+        let mut bytes = Buffer::from(self.reference.as_bytes());
         self.patch.apply(&mut bytes);
         read(&bytes)
     }

@@ -31,4 +31,4 @@ openapi-python-client generate --path openapi.json --meta none --output-path lea
 mypy --strict --follow-imports silent http_client.py
 
 openapi-typescript openapi.json --default-non-nullable false --output leasehold.d.ts
-tsc --strict --skipLibCheck --target es2022 --module nodenext http-client.ts
+tsc --noEmit --strict --skipLibCheck --target es2022 --module nodenext http-client.ts

@@ -231,9 +231,13 @@ async fn https_checks_the_issuer_and_the_name() {
         fs::write(dir.path().join("ca"), trusted.cert.pem()).unwrap();
         let chain = vec![served.cert.der().clone()];
         let key = served.signing_key.serialize_der();
-        let tls = rustls::ServerConfig::builder()
-            .with_no_client_auth()
-            .with_single_cert(chain, key.try_into().unwrap());
+        let tls = rustls::ServerConfig::builder_with_provider(
+            leasehold_proto_grpc::tls::crypto_provider(),
+        )
+        .with_safe_default_protocol_versions()
+        .unwrap()
+        .with_no_client_auth()
+        .with_single_cert(chain, key.try_into().unwrap());
         let server = async {
             let acceptor = tokio_rustls::TlsAcceptor::from(Arc::new(tls.unwrap()));
             Some(

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use hyper_rustls::ConfigBuilderExt;
+use leasehold_proto_grpc::tls::crypto_provider;
 use rustls::client::WebPkiServerVerifier;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::pki_types::pem::PemObject;
@@ -16,7 +17,7 @@ use crate::config::WebhookConfig;
 use crate::files::read_pem;
 
 pub(crate) fn client_config(config: &WebhookConfig) -> Result<ClientConfig, String> {
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = crypto_provider();
     let builder = ClientConfig::builder_with_provider(Arc::clone(&provider))
         .with_safe_default_protocol_versions()
         .map_err(|error| error.to_string())?;

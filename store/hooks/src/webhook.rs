@@ -6,7 +6,7 @@ use std::time::Duration;
 use std::{fmt, io};
 
 use data_encoding::{BASE64, BASE64_NOPAD};
-use hmac::{Hmac, Mac};
+use hmac::{Hmac, KeyInit, Mac};
 use http_body_util::{BodyExt, Limited};
 use hyper::body::Incoming;
 use hyper::{Request, Response, StatusCode, header};

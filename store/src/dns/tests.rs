@@ -180,7 +180,7 @@ fn updates_return_to_the_first_server() {
 
 #[test]
 fn interim_guard_matches_the_one_that_dhcpd_wrote() {
-    let text = TXT::new(vec!["024bb7ff008fcf7c71ea30b83547bc2976".into()]);
+    let text = TXT::try_from("024bb7ff008fcf7c71ea30b83547bc2976".to_owned()).unwrap();
     let row = |iaid| NameRow {
         duid: vec![0, 3, 0, 1, 2, 0, 0, 0, 0, 7],
         iaid,
@@ -188,5 +188,8 @@ fn interim_guard_matches_the_one_that_dhcpd_wrote() {
     };
     assert_eq!(guard(&text, &row(0x0102_0304)), Some(Guard::ThisClient));
     assert_eq!(guard(&text, &row(1)), Some(Guard::OtherV6));
-    assert_eq!(guard(&TXT::new(vec!["v=spf1 -all".into()]), &row(1)), None);
+    assert_eq!(
+        guard(&TXT::try_from("v=spf1 -all".to_owned()).unwrap(), &row(1)),
+        None
+    );
 }

@@ -7,7 +7,7 @@ use std::os::unix::net::UnixDatagram;
 use std::path::Path;
 use std::time::Duration;
 
-use hmac::{Hmac, Mac};
+use hmac::{Hmac, KeyInit};
 use leasehold_proto::v1::Change;
 use leasehold_proto_grpc::files::read_limited;
 use leasehold_proto_grpc::text::{self, Decoded};
@@ -125,6 +125,8 @@ fn read_key(path: &Path) -> Result<Hmac<Sha256>, HistoryError> {
 
 #[cfg(test)]
 mod tests {
+    use hmac::Mac;
+
     use super::*;
 
     #[test]

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use leasehold_proto_grpc::tls::crypto_provider;
 use leasehold_store_core::witness::IoError;
 use object_store::aws::AmazonS3Builder;
 use object_store::local::LocalFileSystem;
@@ -124,7 +125,7 @@ fn open_bucket(config: &BucketConfig) -> Result<Arc<dyn ObjectStore>, WitnessErr
     })?;
 
     // The HTTP client uses the process's default. An error means that it is already set.
-    let _ = rustls::crypto::ring::default_provider().install_default();
+    let _ = Arc::unwrap_or_clone(crypto_provider()).install_default();
     let options = ClientOptions::new()
         .with_timeout(TIMEOUT)
         .with_allow_http(true);

@@ -7,7 +7,6 @@
     clippy::too_many_lines,
     reason = "a scenario reads best from top to bottom"
 )]
-#![expect(clippy::unwrap_used, reason = "a panic fails the test")]
 
 mod api;
 mod automation;

@@ -38,7 +38,11 @@ impl Terminal {
             .stderr(device());
         let program = KillOnDrop(command.spawn().unwrap());
 
-        let screen = Arc::new(Mutex::new(vt100::Parser::new(lines, columns, 0)));
+        let screen = Arc::new(Mutex::new(vt100::Parser::new(
+            lines.try_into().unwrap(),
+            columns.try_into().unwrap(),
+            0,
+        )));
         let keyboard = File::from(pair.master);
         let mut reader = keyboard.try_clone().unwrap();
         let shared_screen = Arc::clone(&screen);
@@ -66,7 +70,7 @@ impl Terminal {
             .lock()
             .unwrap()
             .screen_mut()
-            .set_size(lines, columns);
+            .set_size(lines.try_into().unwrap(), columns.try_into().unwrap());
         let mut stty = Command::new("stty");
         stty.args(["cols", &columns.to_string(), "rows", &lines.to_string()]);
         assert!(

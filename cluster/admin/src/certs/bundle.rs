@@ -3,10 +3,10 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use leasehold_proto_grpc::tls::crypto_provider;
 use leasehold_proto_grpc::tls::{certificate_info, explain_pem};
 use rcgen::KeyPair;
 use rustls::RootCertStore;
-use rustls::crypto::ring;
 use rustls::server::WebPkiClientVerifier;
 use rustls_pki_types::pem::{self, PemObject};
 use rustls_pki_types::{CertificateDer, CertificateRevocationListDer, UnixTime};
@@ -84,7 +84,7 @@ impl Item {
 
         let mut roots = RootCertStore::empty();
         roots.add(CertificateDer::from(&self.der[..])).ok()?;
-        let provider = Arc::new(ring::default_provider());
+        let provider = crypto_provider();
         let verifier = WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider)
             .build()
             .ok()?;

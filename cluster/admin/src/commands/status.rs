@@ -42,7 +42,7 @@ pub(crate) fn format_table(status: &Status, wide: bool) -> String {
 
 fn format_fields(status: &v1::StatusAnswer, wide: bool) -> String {
     let mut fields = Table::new();
-    fields.load_preset(presets::NOTHING);
+    fields.load_style(presets::NOTHING);
 
     let leader = match status.leader.as_str() {
         "" => "none; the store cannot accept writes",

@@ -92,7 +92,7 @@ function startDns(): Server {
   const answer = (update: Buffer) =>
     Buffer.from([0, 12, ...update.subarray(2, 4), 0xa8, update.includes("unwelcome") ? 5 : 0, ...Array(8).fill(0)]);
   const server = createServer((socket) =>
-    socket.on("error", () => {}).on("data", (update) => socket.write(answer(update))),
+    socket.on("error", () => {}).on("data", (update: Buffer) => socket.write(answer(update))),
   );
   return server.listen(DNS_PORT, "::1");
 }

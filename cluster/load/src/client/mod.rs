@@ -137,7 +137,7 @@ pub enum ResponseOutcome {
 #[derive(Clone, Debug)]
 struct Association {
     kind: IaKind,
-    leases: SmallVec<[HeldLease; 1]>,
+    leases: SmallVec<HeldLease, 1>,
 }
 
 /// A client. It has the same IAID for IA_NA and IA_PD, which is allowed, since their number spaces are separate.
@@ -153,8 +153,8 @@ pub struct Client {
     /// Retransmission state of the outstanding message. `None` until its first transmission.
     retry: Option<Retransmission>,
     waiting_since: LocalTime,
-    server: SmallVec<[u8; 24]>,
-    associations: SmallVec<[Association; 1]>,
+    server: SmallVec<u8, 24>,
+    associations: SmallVec<Association, 1>,
     t2_at: LocalTime,
     random: u64,
 }

@@ -128,7 +128,7 @@ impl Client {
             // An offer is not a promise.
             promises.clear();
             self.server.clear();
-            self.server.extend_from_slice(server);
+            self.server.extend_from_slice_copy(server);
             self.accept_offer(message);
             self.mark_answered();
             self.enter(now, Phase::Requesting);
@@ -142,7 +142,7 @@ impl Client {
         &self,
         message: &ServerMessage<'_>,
         promises: &mut Vec<ReceivedLease>,
-    ) -> Result<SmallVec<[IaVerdict; 2]>, Fault> {
+    ) -> Result<SmallVec<IaVerdict, 2>, Fault> {
         let is_ours = |kind: IaKind, iaid: u32| {
             iaid == self.iaid && self.associations.iter().any(|ia| ia.kind == kind)
         };
@@ -154,7 +154,7 @@ impl Client {
         let mut verdicts = SmallVec::new();
         for ia in &self.associations {
             let received = only_ia(message, ia.kind, self.iaid)?;
-            let held: SmallVec<[Prefix; 2]> = if extends {
+            let held: SmallVec<Prefix, 2> = if extends {
                 ia.leases.iter().map(|lease| lease.prefix).collect()
             } else {
                 SmallVec::new()
@@ -208,7 +208,7 @@ impl Client {
         }
 
         self.mark_answered();
-        let held_before: SmallVec<[Prefix; 2]> = if extends {
+        let held_before: SmallVec<Prefix, 2> = if extends {
             self.leases().map(|(_, lease)| lease.prefix).collect()
         } else {
             SmallVec::new()
@@ -252,7 +252,7 @@ impl Client {
         }
 
         self.server.clear();
-        self.server.extend_from_slice(server);
+        self.server.extend_from_slice_copy(server);
         self.phase = Phase::Bound;
         self.retry = None;
         self.set_timers(now, behaviour, verdicts, promises);

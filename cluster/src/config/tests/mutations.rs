@@ -8,7 +8,7 @@ use std::path::Path;
 use leasehold_config::ConfigErrors;
 use leasehold_config::parser::Source;
 use rand::rngs::SmallRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use super::NETWORK;
 use crate::config::any::AnyConfig;

@@ -44,7 +44,7 @@ pub struct Writer<'b> {
     out: &'b mut Vec<u8>,
     limit_bytes: usize,
     /// The data offset of each open option, outermost first.
-    open: SmallVec<[usize; 8]>,
+    open: SmallVec<usize, 8>,
 }
 
 impl<'b> Writer<'b> {

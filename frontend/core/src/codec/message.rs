@@ -129,7 +129,7 @@ pub struct ClientMessage<'a> {
     pub has_fqdn: bool,
     /// The IAs in wire order: at most [`IAS_MAX`], unique by (kind, IAID). IA_TA is omitted (V-01); use
     /// [`ClientMessage::temporary_ias`] for RFC 8415 compatibility.
-    pub ias: SmallVec<[Ia<'a>; 4]>,
+    pub ias: SmallVec<Ia<'a>, 4>,
     /// The address in an Addr-reg-inform, if the message has exactly one.
     pub registration: Option<RegistrationOption<'a>>,
     /// The number of duplicate singleton options ignored (SV-109).

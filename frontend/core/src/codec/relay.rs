@@ -78,7 +78,7 @@ pub struct RelayLevel<'a> {
 /// The Relay-forward levels around one client message: at least one, at most [`RELAY_LEVELS_MAX`].
 #[derive(Clone, Debug)]
 pub struct RelayChain<'a> {
-    levels: SmallVec<[RelayLevel<'a>; 2]>,
+    levels: SmallVec<RelayLevel<'a>, 2>,
     client_link_layer: Option<&'a [u8]>,
     payload: &'a [u8],
     repeated_options: u16,

@@ -79,7 +79,7 @@ pub struct ServerMessage<'a> {
     /// Status of the whole message; `None` means Success.
     pub status: Option<Status<'a>>,
     /// The IAs in wire order, at most [`IAS_MAX`]. Duplicates are kept so that tests can detect them.
-    pub ias: SmallVec<[ServerIa<'a>; 4]>,
+    pub ias: SmallVec<ServerIa<'a>, 4>,
     /// All options as received.
     pub options: Options<'a>,
 }
@@ -100,7 +100,7 @@ impl<'a> ServerMessage<'a> {
         };
 
         let mut budget = OptionBudget::new();
-        let mut ias: SmallVec<[ServerIa<'a>; 4]> = SmallVec::new();
+        let mut ias: SmallVec<ServerIa<'a>, 4> = SmallVec::new();
         let mut rest = body;
         while let Some(option) = take_option(&mut rest, &mut budget)? {
             let kind = match option.code {
@@ -153,7 +153,7 @@ pub struct ReplyLevel<'a> {
 #[derive(Clone, Debug)]
 pub struct RelayReply<'a> {
     /// The levels, outermost first: at least one, at most [`RELAY_LEVELS_MAX`].
-    pub levels: SmallVec<[ReplyLevel<'a>; 2]>,
+    pub levels: SmallVec<ReplyLevel<'a>, 2>,
     /// The message for the client; see [`ServerMessage::decode`].
     pub payload: &'a [u8],
 }

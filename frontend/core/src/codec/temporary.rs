@@ -40,9 +40,9 @@ impl<'a> ClientMessage<'a> {
     /// The IA_TAs in wire order, unique by IAID. Does not allocate for up to two.
     ///
     /// Fails if one is malformed or the message has more than [`IAS_MAX`] IAs in total.
-    pub(crate) fn temporary_ias(&self) -> Result<SmallVec<[TemporaryIa<'a>; 2]>, Discard> {
+    pub(crate) fn temporary_ias(&self) -> Result<SmallVec<TemporaryIa<'a>, 2>, Discard> {
         let mut budget = OptionBudget::new();
-        let mut ias: SmallVec<[TemporaryIa<'a>; 2]> = SmallVec::new();
+        let mut ias: SmallVec<TemporaryIa<'a>, 2> = SmallVec::new();
 
         for data in self.options.all(opt::IA_TA) {
             let ia = TemporaryIa::read(data, &mut budget)?;

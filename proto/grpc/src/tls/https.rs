@@ -5,12 +5,12 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use rustls::ServerConfig;
-use rustls::crypto::ring;
 use rustls::sign::CertifiedKey;
 use serde::Serialize;
 
 use super::error::{FileKind, TlsError};
 use super::material::{certificates, load_key};
+use super::provider::crypto_provider;
 use super::verify::parsed;
 use super::watch::{MutualTls, Stamp, stamp};
 
@@ -30,7 +30,7 @@ impl HttpsFiles {
 
     fn load(&self) -> Result<Arc<CertifiedKey>, TlsError> {
         let chain = certificates(FileKind::Cert, &self.cert)?;
-        load_key(&self.cert, &self.key, chain, &ring::default_provider()).map(Arc::new)
+        load_key(&self.cert, &self.key, chain, &crypto_provider()).map(Arc::new)
     }
 
     fn stamps(&self) -> [Stamp; 2] {

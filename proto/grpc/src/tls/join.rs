@@ -13,7 +13,7 @@ use leasehold_proto::v1::{JoinAnswer, JoinRequest, Joined};
 use prost::Message;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::verify_server_cert_signed_by_trust_anchor;
-use rustls::crypto::{self, WebPkiSupportedAlgorithms, ring};
+use rustls::crypto::{self, WebPkiSupportedAlgorithms};
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
@@ -30,6 +30,7 @@ use tonic::{Code, Status};
 use super::connect::CONNECT_TIMEOUT;
 use super::error::explain_io;
 use super::material::Material;
+use super::provider::crypto_provider;
 use super::verify::{ExpectedServer, certificate_info, key_hash, refused};
 use crate::succession::is_endorsed;
 use crate::token::Token;
@@ -195,7 +196,7 @@ async fn exchange(
     ca_hash: Option<[u8; 32]>,
     request: &JoinRequest,
 ) -> io::Result<JoinAnswer> {
-    let provider = Arc::new(ring::default_provider());
+    let provider = crypto_provider();
     let verifier = PinnedStore {
         ca_hash,
         algorithms: provider.signature_verification_algorithms,

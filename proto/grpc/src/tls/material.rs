@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use parking_lot::RwLock;
 use rustls::client::Resumption;
-use rustls::crypto::{CryptoProvider, ring};
+use rustls::crypto::CryptoProvider;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, UnixTime};
 use rustls::server::danger::ClientCertVerifier;
@@ -24,6 +24,7 @@ use serde::{Deserialize, Serialize};
 use super::error::{FileKind, TlsError, content_error, explain};
 use super::origin::RevokedBefore;
 use super::pem::{explain_pem, read_pem_items};
+use super::provider::crypto_provider;
 use super::revocation;
 use super::verify::{
     CertificateInfo, ClientIdentityVerifier, ExpectedServer, ServerIdentityVerifier,
@@ -76,7 +77,7 @@ impl Material {
         files: &TlsFiles,
         revoked: &Arc<RwLock<RevokedBefore>>,
     ) -> Result<Self, TlsError> {
-        let provider = Arc::new(ring::default_provider());
+        let provider = crypto_provider();
         let cas = certificates(FileKind::Ca, &files.ca)?;
         let roots = Arc::new(load_roots(&files.ca, &cas)?);
 

@@ -65,7 +65,7 @@ pub struct Evaluator<'a> {
     facts: &'a Facts<'a>,
     steps_left: usize,
     /// Indexes of the classes matched so far, ascending.
-    pub classes: SmallVec<[usize; 4]>,
+    pub classes: SmallVec<usize, 4>,
     /// `Some` only during `explain`.
     trace: Option<Vec<TraceEntry>>,
     last_value: Option<String>,
@@ -298,7 +298,7 @@ impl<'a> Evaluator<'a> {
                 for value in values {
                     let part = self.value(value, instance)?;
                     self.spend(part.len() / BYTES_PER_STEP)?;
-                    all.extend_from_slice(&part);
+                    all.extend_from_slice_copy(&part);
                 }
                 Bytes::Owned(all)
             }

@@ -11,7 +11,7 @@ use super::ast::Function;
 #[derive(Debug)]
 pub(super) enum Bytes<'a> {
     Borrowed(&'a [u8]),
-    Owned(SmallVec<[u8; 40]>),
+    Owned(SmallVec<u8, 40>),
 }
 
 impl Deref for Bytes<'_> {
@@ -27,7 +27,7 @@ impl Deref for Bytes<'_> {
 
 impl Bytes<'_> {
     pub(super) fn copy(bytes: &[u8]) -> Self {
-        Self::Owned(SmallVec::from_slice(bytes))
+        Self::Owned(SmallVec::from(bytes))
     }
 
     fn slice(self, range: Range<usize>) -> Self {
@@ -64,7 +64,7 @@ impl Function {
         Some(value.slice(range.unwrap_or_default()))
     }
 
-    fn convert(self, value: &[u8], separator: &[u8]) -> Option<SmallVec<[u8; 40]>> {
+    fn convert(self, value: &[u8], separator: &[u8]) -> Option<SmallVec<u8, 40>> {
         let text = |text: String| SmallVec::from_vec(text.into_bytes());
         Some(match self {
             Self::Lowercase => value.iter().map(u8::to_ascii_lowercase).collect(),
@@ -99,7 +99,7 @@ impl Function {
 }
 
 /// Converts a wire-format domain name to lowercase text. The result is empty if a label is truncated.
-fn name_text(mut rest: &[u8]) -> SmallVec<[u8; 40]> {
+fn name_text(mut rest: &[u8]) -> SmallVec<u8, 40> {
     let mut name = SmallVec::new();
     while let Some((len @ 1.., tail)) = rest.split_first() {
         let Some((label, tail)) = tail.split_at_checked((*len).into()) else {
@@ -116,7 +116,7 @@ fn name_text(mut rest: &[u8]) -> SmallVec<[u8; 40]> {
 }
 
 /// Percent-encodes all but the unreserved characters (RFC 3986 §2.3).
-fn url_encode(value: &[u8]) -> SmallVec<[u8; 40]> {
+fn url_encode(value: &[u8]) -> SmallVec<u8, 40> {
     let digit = |nibble: u8| b"0123456789ABCDEF"[usize::from(nibble)];
     let mut encoded = SmallVec::new();
     for &byte in value {

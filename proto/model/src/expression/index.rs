@@ -4,7 +4,7 @@
 //! Each field is read once per message. The index only rules expressions out: the evaluator decides the rest.
 
 use hashbrown::HashMap;
-use smallvec::{SmallVec, smallvec};
+use smallvec::SmallVec;
 
 use super::ast::{Atom, Comparison, Expression, PacketField, Path, Test, Value};
 use super::eval::Evaluator;
@@ -34,7 +34,7 @@ struct Field {
 
 /// The positions of the expressions that may match a message, as a bit set.
 #[derive(Debug)]
-pub struct Candidates(SmallVec<[u64; 16]>);
+pub struct Candidates(SmallVec<u64, 16>);
 
 impl Candidates {
     #[inline]
@@ -51,7 +51,8 @@ impl Candidates {
 impl ExpressionIndex {
     /// A position without an expression is always a candidate.
     pub fn new<'e>(expressions: impl ExactSizeIterator<Item = Option<&'e Expression>>) -> Self {
-        let unindexed = Candidates(smallvec![0; expressions.len().div_ceil(64)]);
+        let unindexed =
+            Candidates(std::iter::repeat_n(0, expressions.len().div_ceil(64)).collect());
         let mut index = Self {
             fields: Vec::new(),
             unindexed,
@@ -103,7 +104,7 @@ impl ExpressionIndex {
     /// Includes every expression that matches, whatever the client's classes.
     #[must_use]
     pub fn candidates(&self, facts: &Facts<'_>) -> Candidates {
-        let mut candidates = Candidates(SmallVec::from_slice(&self.unindexed.0));
+        let mut candidates = Candidates(self.unindexed.0.clone());
         let mut evaluator = Evaluator::with_budget(facts, STEPS_MAX);
         let outcome = self.fields.iter().try_for_each(|field| {
             evaluator.for_each_value(&field.value, field.each.as_ref(), |value| {

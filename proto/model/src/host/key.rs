@@ -41,7 +41,7 @@ impl KeyField {
 /// A value for each [`KeyField`], in their order. An empty value means that the field is absent.
 pub type KeyFields<'a> = [&'a [u8]; 8];
 
-type KeyBuffer = SmallVec<[u8; 256]>;
+type KeyBuffer = SmallVec<u8, 256>;
 
 /// The shape, then length and value of each field that is present. Keys are stored on disk, so this form must not
 /// change.
@@ -187,7 +187,7 @@ impl HostKey {
     fn encode(fields: &KeyFields<'_>) -> KeyBuffer {
         let mut bytes = KeyBuffer::new();
         Self::write(Self::shape_of(fields), fields, |part| {
-            bytes.extend_from_slice(part)
+            bytes.extend_from_slice_copy(part)
         });
         bytes
     }

@@ -22,7 +22,7 @@ pub struct Host {
     /// Matched against client messages.
     pub key: HostKey,
     /// Its addresses and delegated prefixes, ending with those that its suffixes currently resolve to.
-    pub fixed: SmallVec<[Prefix; 1]>,
+    pub fixed: SmallVec<Prefix, 1>,
     /// `None` if empty, to save memory with millions of hosts.
     settings: Option<Box<HostSettings>>,
 }
@@ -175,7 +175,7 @@ impl Host {
         Self {
             name: name.into(),
             key: HostKey::new(fields),
-            fixed: SmallVec::from_slice(fixed),
+            fixed: SmallVec::from(fixed),
             settings,
         }
     }

@@ -1,6 +1,6 @@
 //! Encodes requests, and decodes and authenticates responses (RFC 2865 §3, RFC 2866 §3, RFC 3579 §3.2).
 
-use hmac::{Hmac, Mac};
+use hmac::{Hmac, KeyInit, Mac};
 use md5::{Digest, Md5};
 
 pub(super) const ACCESS_REQUEST: u8 = 1;

@@ -1,12 +1,12 @@
 //! Known packets, and seeded fuzzing of the decoder.
 
 use data_encoding::HEXLOWER;
-use hmac::{Hmac, Mac};
+use hmac::{Hmac, KeyInit, Mac};
 use leasehold_model::network::Network;
 use leasehold_proto::v1;
 use md5::{Digest, Md5};
 use rand::rngs::SmallRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use super::access::Request;
 use super::accounting::record;

@@ -158,7 +158,7 @@ impl World {
             .filter(|e| e.unread_by & bit != 0)
             .map(|e| e.index)
             .min()?;
-        let mut events: SmallVec<[Event; 4]> = SmallVec::new();
+        let mut events: SmallVec<Event, 4> = SmallVec::new();
         for entry in self
             .log
             .iter_mut()

@@ -179,9 +179,9 @@ impl Leases {
         let has_requested = session.sent.iter().any(|b| b.wants.is_some());
         let is_serving =
             !process.ended && (!process.superseded || self.config.has(Sabotage::SupersededServed));
-        for address in 0..self.config.addresses {
+        for (address, range) in world.ranges[..self.config.addresses].iter().enumerate() {
             // Requesting a range that has an owner would have no effect.
-            if is_serving && !has_requested && world.ranges[address].owner.is_none() {
+            if is_serving && !has_requested && range.owner.is_none() {
                 actions.push(Action::Send(s, Some(number(address))));
             }
         }

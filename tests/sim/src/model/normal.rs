@@ -151,12 +151,12 @@ impl World {
     /// Replaces versions with ranks, and rounds each stream position down to the latest version that awaits
     /// acknowledgement.
     fn rank(&mut self) {
-        let mut points: SmallVec<[u8; 24]> = SmallVec::new();
+        let mut points: SmallVec<u8, 24> = SmallVec::new();
         self.for_each_version(&mut |v| points.push(*v));
         points.push(0);
         points.sort_unstable();
         points.dedup();
-        let awaited: SmallVec<[u8; ADDRESSES]> = self
+        let awaited: SmallVec<u8, ADDRESSES> = self
             .leases
             .iter()
             .flatten()

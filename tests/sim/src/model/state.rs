@@ -192,7 +192,7 @@ pub(super) struct Session {
     pub(super) autonomy_ended_at: Option<Tick>,
     // The frontend's part.
     pub(super) process: Option<Process>,
-    pub(super) sent: SmallVec<[Batch; 2]>,
+    pub(super) sent: SmallVec<Batch, 2>,
     // The files that outlast the process, with what the store knows of them.
     pub(super) journal: Option<Journal>,
     pub(super) working_set: Option<WorkingSet>,
@@ -220,10 +220,10 @@ pub struct World {
     pub(super) time: Tick,
     /// The last index of the log.
     pub(super) index: Index,
-    pub(super) sessions: SmallVec<[Session; 3]>,
+    pub(super) sessions: SmallVec<Session, 3>,
     pub(super) ranges: [Range; ADDRESSES],
     pub(super) leases: [Option<Lease>; ADDRESSES],
-    pub(super) log: SmallVec<[Entry; 6]>,
+    pub(super) log: SmallVec<Entry, 6>,
     /// A batch that the network may deliver once more, with its session.
     pub(super) copy: Option<(u8, Batch)>,
     /// Until when each client may use each address, counting Replies in flight. 0 if it may not.

@@ -341,7 +341,7 @@ impl World {
         self.emit_range(s, address);
     }
 
-    fn owned_by(&self, s: usize) -> SmallVec<[usize; ADDRESSES]> {
+    fn owned_by(&self, s: usize) -> SmallVec<usize, ADDRESSES> {
         (0..ADDRESSES)
             .filter(|a| self.ranges[*a].owner == Some(number(s)))
             .collect()

@@ -6,7 +6,7 @@
 
 use super::clock::START_UNIX_MS;
 use leasehold_proto::v1;
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::SmallRng;
 
 /// Makes one random change and returns its description.

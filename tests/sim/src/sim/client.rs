@@ -14,7 +14,7 @@ use super::world::{Event, World, trace};
 use leasehold_frontend_core::codec::wire::msg;
 use leasehold_proto::time::LocalTime;
 use leasehold_proto::types::{IaKind, Prefix};
-use rand::Rng;
+use rand::RngExt;
 use std::collections::BTreeSet;
 use std::time::Duration;
 

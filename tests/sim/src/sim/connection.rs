@@ -11,7 +11,7 @@ use super::world::{Event, World, trace};
 use leasehold_model::session::{FromStore, ToStore};
 use leasehold_proto::v1;
 use prost::Message;
-use rand::Rng;
+use rand::RngExt;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 

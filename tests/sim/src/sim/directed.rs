@@ -11,7 +11,7 @@ use super::plan::{ClientAction, Flavour, Plan, Step};
 use super::quirks::Quirk;
 use leasehold_proto::v1;
 use rand::rngs::SmallRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 /// The slots of the serving partner, its second process and the other partner.
 const SERVING: usize = 0;

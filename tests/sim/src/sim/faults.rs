@@ -13,7 +13,7 @@ use super::world::{Event, World, trace};
 use crate::disk::DiskHealth;
 use leasehold_proto::types::FrontendId;
 use leasehold_store_core::machine::Command;
-use rand::{Rng, SeedableRng, rngs::SmallRng};
+use rand::{RngExt, SeedableRng, rngs::SmallRng};
 
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(super) enum Fault {

@@ -17,7 +17,7 @@ use leasehold_proto::lease::{LeaseState, UpdateKind};
 use leasehold_proto::time::ClusterTime;
 use leasehold_proto::types::{IaKind, LogIndex, Prefix};
 use leasehold_store_core::machine::{Machine, invariants};
-use rand::Rng;
+use rand::RngExt;
 use std::time::Duration;
 
 /// The client's message inside any relay levels.

@@ -14,7 +14,7 @@ use leasehold_proto::v1::{self, ImportChange};
 use leasehold_store_core::machine::Command;
 use rand::rngs::SmallRng;
 use rand::seq::IndexedRandom;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use std::time::Duration;
 
 /// Separates this RNG stream from others with the same seed.

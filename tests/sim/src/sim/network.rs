@@ -9,7 +9,7 @@ use leasehold_frontend_core::codec::reply::{ServerMessage, ServerMessageKind, un
 use leasehold_frontend_core::codec::wire::msg;
 use leasehold_frontend_core::engine::ReplyTo;
 use leasehold_proto::v1;
-use rand::Rng;
+use rand::RngExt;
 use std::hash::Hash;
 use std::net::Ipv6Addr;
 use std::sync::Arc;

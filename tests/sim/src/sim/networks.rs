@@ -6,7 +6,7 @@
 use super::client::{Attachment, ClientPlan};
 use super::plan::Flavour;
 use leasehold_proto::v1;
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::SmallRng;
 use std::net::Ipv6Addr;
 use std::time::Duration;

@@ -18,7 +18,7 @@ use leasehold_proto::sabotage::Mechanism;
 use leasehold_proto::v1;
 use leasehold_store_core::machine::FORMAT_PREVIOUS_RELEASE;
 use rand::rngs::SmallRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use std::ops::Range;
 
 /// The kinds of networks.

@@ -13,7 +13,7 @@ use leasehold_proto::types::{Duid, Prefix};
 use leasehold_store_core::machine::{Command, QuarantineAction, QuarantineRequest};
 use rand::rngs::SmallRng;
 use rand::seq::IndexedRandom;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use std::collections::BTreeMap;
 
 /// Separates this RNG stream from others with the same seed.

@@ -13,7 +13,7 @@ use leasehold_frontend_core::codec;
 use leasehold_frontend_core::codec::wire::msg;
 use leasehold_proto::time::LocalTime;
 use leasehold_proto::types::Prefix;
-use rand::Rng;
+use rand::RngExt;
 use std::sync::Arc;
 use std::time::Duration;
 

@@ -13,7 +13,7 @@ use leasehold_proto::reconfigure::{
 };
 use leasehold_proto::types::Duid;
 use leasehold_store_core::machine::{Command, Outcome};
-use rand::Rng;
+use rand::RngExt;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 

@@ -11,7 +11,7 @@ use leasehold_frontend_core::codec::wire::{msg, opt};
 use leasehold_frontend_core::codec::{EncodeError, TransactionId, Writer};
 use leasehold_proto::lease::LeaseState;
 use leasehold_proto::types::LogIndex;
-use rand::Rng;
+use rand::RngExt;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv6Addr;
 use std::ops::Range;

@@ -2,7 +2,7 @@
 //!
 //! Written from the RFC, independently of the frontend's code.
 
-use hmac::{Hmac, Mac};
+use hmac::{Hmac, KeyInit, Mac};
 use leasehold_frontend_core::codec::Options;
 use leasehold_frontend_core::codec::options::OptionBudget;
 use leasehold_frontend_core::codec::wire::{msg, opt};
@@ -84,7 +84,7 @@ impl<'a> ReconfigureMessage<'a> {
         };
         let mut unsigned = self.bytes.to_vec();
         unsigned[at..at + self.digest.len()].fill(0);
-        let mut mac: Hmac<Md5> = Mac::new_from_slice(key).expect("HMAC takes keys of any length");
+        let mut mac = Hmac::<Md5>::new_from_slice(key).expect("HMAC takes keys of any length");
         mac.update(&unsigned);
         mac.verify_slice(&self.digest).is_ok()
     }

@@ -12,7 +12,7 @@ use leasehold_proto::lease::{LeaseUpdate, UpdateKind};
 use leasehold_proto::time::Lifetime;
 use leasehold_proto::types::{BindingKey, Duid, IaKind, Iaid, LogIndex};
 use leasehold_store_core::machine::RangeView;
-use rand::Rng;
+use rand::RngExt;
 use std::sync::Arc;
 
 /// The bug to inject.

@@ -8,7 +8,7 @@ use super::plan::{Operator, Plan};
 use super::quirks::Quirk;
 use leasehold_proto::reconfigure::ReconfigureSecret;
 use rand::rngs::SmallRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 /// Separates this RNG from the others derived from the same seed.
 const STREAM: u64 = 0x7265_636f_6e66;

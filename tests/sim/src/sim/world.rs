@@ -34,7 +34,7 @@ use leasehold_proto::types::{
     ClusterId, Duid, Epoch, FrontendId, LogIndex, Prefix, RangeId, UpdateSeq,
 };
 use rand::rngs::SmallRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap, VecDeque};
 use std::hash::{DefaultHasher, Hasher};

@@ -7,7 +7,7 @@ use std::task::Poll;
 
 use leasehold_proto::v1::RaftWitnessReport;
 use leasehold_store_core::witness::{Environment, IoError, Partner, Record, Refusal, Witness};
-use rand::Rng;
+use rand::RngExt;
 
 use super::site::{Membership, Request, Site};
 

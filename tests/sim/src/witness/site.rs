@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use leasehold_proto::v1::RaftWitnessReport;
 use leasehold_store_core::witness::{IoError, Partner, Record};
 use rand::rngs::SmallRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use super::Counts;
 

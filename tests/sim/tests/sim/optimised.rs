@@ -15,7 +15,7 @@ impl ReplySink for Discard {
     fn commit(&mut self, _to: ReplyTo) {}
 }
 
-/// Rust 1.95 miscompiled `Engine::disconnected`.
+/// Compilers before Rust 1.96.1 got `Engine::disconnected` wrong (rust-lang/rust#158206).
 #[test]
 #[ignore = "suite: simulation"]
 fn a_frontend_that_loses_its_connection_remembers_having_reached_the_store() {

@@ -11,7 +11,7 @@ use leasehold_sim::disk::Disk;
 use leasehold_sim::pair::{Client, Pair, Relay, Response, network};
 use leasehold_store_core::machine::Command;
 use rand::rngs::SmallRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 

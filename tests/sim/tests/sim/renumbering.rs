@@ -9,7 +9,7 @@ use leasehold_proto::{convert, v1};
 use leasehold_sim::pair::{Client, Pair, Relay, Response, network};
 use leasehold_store_formats::assignments::Assignments;
 use rand::rngs::SmallRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use anyhow::{Result, ensure};
 use nix::sys::signal::Signal;
-use rand::Rng;
+use rand::RngExt;
 
 use super::network::{Edit, HOSTS, reservable};
 use super::visitors::VISITORS;
@@ -48,13 +48,13 @@ pub(super) enum Fault {
     Reserved(u32),
 }
 
-fn one_of<T: Copy>(rng: &mut impl Rng, choices: &[T]) -> T {
+fn one_of<T: Copy>(rng: &mut impl RngExt, choices: &[T]) -> T {
     choices[rng.random_range(0..choices.len())]
 }
 
 impl Fault {
     /// One to three faults that can happen together.
-    pub(super) fn draw_some(rng: &mut impl Rng) -> Vec<Self> {
+    pub(super) fn draw_some(rng: &mut impl RngExt) -> Vec<Self> {
         let mut faults: Vec<Self> = Vec::new();
         for _ in 0..rng.random_range(1..=3) {
             let fault = Self::draw(rng);
@@ -66,7 +66,7 @@ impl Fault {
     }
 
     /// One fault for each frontend, a combination that rarely occurs by chance.
-    pub(super) fn draw_for_both_frontends(rng: &mut impl Rng) -> Vec<Self> {
+    pub(super) fn draw_for_both_frontends(rng: &mut impl RngExt) -> Vec<Self> {
         let mut draw_for = |node| {
             std::iter::repeat_with(|| Self::draw(rng))
                 .find(|fault| fault.nodes().contains(&node) && fault.nodes().len() == 1)
@@ -74,7 +74,7 @@ impl Fault {
         FRONTENDS.into_iter().filter_map(&mut draw_for).collect()
     }
 
-    fn draw(rng: &mut impl Rng) -> Self {
+    fn draw(rng: &mut impl RngExt) -> Self {
         let frontend = one_of(rng, &FRONTENDS);
         let store = one_of(rng, &STORES);
         let any = one_of(rng, &[frontend, store]);

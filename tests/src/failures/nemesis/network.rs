@@ -4,7 +4,7 @@
 use std::net::Ipv6Addr;
 
 use leasehold_proto::types::Prefix;
-use rand::Rng;
+use rand::RngExt;
 
 use super::provider::Provider;
 
@@ -70,7 +70,7 @@ impl Edit {
 }
 
 impl RandomNetwork {
-    pub(super) fn draw(rng: &mut impl Rng, provider: Provider) -> Self {
+    pub(super) fn draw(rng: &mut impl RngExt, provider: Provider) -> Self {
         Self {
             provider,
             is_balanced: rng.random(),

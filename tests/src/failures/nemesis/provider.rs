@@ -8,7 +8,7 @@ use std::time::Instant;
 
 use anyhow::Result;
 use leasehold_load::message::ClientDuid;
-use rand::Rng;
+use rand::RngExt;
 use serde_json::{Value, json};
 
 use super::STORES;
@@ -37,7 +37,7 @@ pub(super) struct Provider {
 }
 
 impl Provider {
-    pub(super) fn draw(rng: &mut impl Rng) -> Self {
+    pub(super) fn draw(rng: &mut impl RngExt) -> Self {
         // Without `identify_by`, the DUID is the client, so lines and DUIDs must correspond.
         let identifies_lines = rng.random_ratio(2, 3);
 

@@ -17,7 +17,7 @@ use leasehold_load::validation::Fault;
 use leasehold_proto::time::LocalTime;
 use leasehold_proto::types::Prefix;
 use rand::rngs::SmallRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 use super::network::is_reservable;
 use super::provider::{Provider, level, router_at};

@@ -34,7 +34,7 @@ fn generated_clients_list_leases_add_a_host_and_follow_a_watch() {
 
     for (program, example) in [
         ("venv/bin/python", "http_client.py"),
-        ("node", "http-client.js"),
+        ("node", "http-client.ts"),
     ] {
         let output = dir.path().join("output");
         let mut client = Command::new("timeout")

@@ -238,7 +238,11 @@ impl Client {
         };
         let mut roots = RootCertStore::empty();
         roots.add_parsable_certificates(read(&self.ca));
-        let config = ClientConfig::builder().with_root_certificates(roots);
+        let config =
+            ClientConfig::builder_with_provider(leasehold_proto_grpc::tls::crypto_provider())
+                .with_safe_default_protocol_versions()
+                .unwrap()
+                .with_root_certificates(roots);
         let config = match &self.certificate {
             Some(own) => config
                 .with_client_auth_cert(

@@ -116,7 +116,7 @@ pub(crate) fn format_details(info: &v1::LeaseInfo, wide: bool) -> String {
     }
 
     let mut fields = Table::new();
-    fields.load_preset(presets::NOTHING);
+    fields.load_style(presets::NOTHING);
     for (label, value) in rows {
         fields.add_row([label.to_owned(), value]);
     }

@@ -36,7 +36,7 @@ impl Sender<'_, '_> {
 
 /// Addresses or prefixes of one IA. Few clients have more than two, and a larger inline capacity would be copied with
 /// every message.
-pub(super) type Prefixes = SmallVec<[Prefix; 2]>;
+pub(super) type Prefixes = SmallVec<Prefix, 2>;
 
 /// The address or prefix in an IA option. `None` for `::` and `::/n`.
 pub(super) fn listed_prefix(lease: &IaLease<'_>) -> Option<Prefix> {

@@ -10,7 +10,7 @@ use std::net::Ipv6Addr;
 /// session permanently.
 const CHAIN_LEN_MAX: usize = 2048;
 
-type ChainBuf = smallvec::SmallVec<[u8; CHAIN_LEN_MAX]>;
+type ChainBuf = smallvec::SmallVec<u8, CHAIN_LEN_MAX>;
 
 /// Builds a lease's extra fields, with one allocation. A direct client needs them only for Reconfigure, as the next
 /// hop of its prefixes, or to replace older ones. `source` is the datagram's source, and `reconfigure` is whether the
@@ -98,13 +98,13 @@ fn write_chain(chain: &RelayChain<'_>, out: &mut ChainBuf) -> Option<()> {
     }
 
     for (depth, level) in chain.levels().iter().enumerate() {
-        out.extend_from_slice(&[msg::RELAY_FORWARD, level.header.hop_count]);
-        out.extend_from_slice(&level.header.link_address.octets());
-        out.extend_from_slice(&level.header.peer_address.octets());
+        out.extend_from_slice_copy(&[msg::RELAY_FORWARD, level.header.hop_count]);
+        out.extend_from_slice_copy(&level.header.link_address.octets());
+        out.extend_from_slice_copy(&level.header.peer_address.octets());
 
         for (code, data) in kept_options(level) {
             write_option_header(out, code, data.len())?;
-            out.extend_from_slice(data);
+            out.extend_from_slice_copy(data);
         }
 
         // The Relay Message option contains all the remaining levels.
@@ -119,6 +119,6 @@ fn write_chain(chain: &RelayChain<'_>, out: &mut ChainBuf) -> Option<()> {
 
 fn write_option_header(out: &mut ChainBuf, code: u16, len: usize) -> Option<()> {
     let len = u16::try_from(len).ok()?;
-    out.extend_from_slice([code.to_be_bytes(), len.to_be_bytes()].as_flattened());
+    out.extend_from_slice_copy([code.to_be_bytes(), len.to_be_bytes()].as_flattened());
     Some(())
 }

@@ -264,7 +264,7 @@ impl Allocator<'_> {
     ) -> Option<NewLease> {
         let start = self.search_start(search);
 
-        let mut tried: SmallVec<[(&Pool, Promise); 8]> = SmallVec::new();
+        let mut tried: SmallVec<(&Pool, Promise), 8> = SmallVec::new();
         for (pool, promise) in pools.iter().filter_map(|id| self.usable_pool(search, *id)) {
             if let Some(new) = self.pick(search, SlotKind::Common, start, pool, promise) {
                 return Some(new);

@@ -45,7 +45,7 @@ pub struct ClientLine {
     /// The scopes under which its leases may be recorded.
     pub(super) scopes: [u64; 3],
     /// The IAIDs in the message that take over the leases of another binding.
-    pub(super) predecessors: SmallVec<[(Iaid, BindingKey); 2]>,
+    pub(super) predecessors: SmallVec<(Iaid, BindingKey), 2>,
     /// The line has no current leases, but one with the same Interface-Id behind another relay has. If the relays are
     /// redundant, the other one forwards the message too.
     pub is_ambiguous: bool,

@@ -21,7 +21,7 @@ enum Stage {
 /// The fetches of one connection.
 #[derive(Debug, Default)]
 pub(super) struct Fetches {
-    by_client: BTreeMap<Duid, SmallVec<[(LinkId, Stage); 1]>>,
+    by_client: BTreeMap<Duid, SmallVec<(LinkId, Stage), 1>>,
     to_send: VecDeque<(LinkId, Duid)>,
     count: usize,
 }

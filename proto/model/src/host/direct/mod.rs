@@ -127,7 +127,7 @@ impl Host {
             .transpose()
             .ok()?;
 
-        let mut fixed = SmallVec::<[Prefix; 4]>::new();
+        let mut fixed = SmallVec::<Prefix, 4>::new();
         while Reader(reader.0).bytes(9).is_some() {
             fixed.push(reader.prefix(9)?);
         }

@@ -21,7 +21,7 @@ use checker::Unreported;
 use exceptions::{Contact, Exceptions};
 use leasehold_model::session::{PreviousSession, SavedPosition};
 use leasehold_proto::types::{ClusterId, FrontendId, Prefix};
-use rand::Rng;
+use rand::RngExt;
 use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

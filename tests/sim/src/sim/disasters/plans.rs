@@ -9,7 +9,7 @@ use crate::sim::plan::{ClientAction, Flavour, Operator, Plan, Step};
 use crate::sim::sabotage::Sabotage;
 use leasehold_proto::v1::BucketMode;
 use rand::rngs::SmallRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 /// Separates this RNG from the others derived from the same seed.
 const STREAM: u64 = 0x6469_7361;

@@ -11,7 +11,7 @@ use leasehold_store_core::machine::{Machine, RestoreOptions};
 use leasehold_store_core::recovery::{
     Node, Options, Plan, Refusal, Restore, Source, Survey, diagnose, plan_restore,
 };
-use rand::Rng;
+use rand::RngExt;
 use std::collections::BTreeSet;
 use std::time::Duration;
 

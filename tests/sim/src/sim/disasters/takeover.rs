@@ -9,7 +9,7 @@ use crate::sim::sabotage::Sabotage;
 use crate::sim::world::{World, trace};
 use leasehold_store_core::recovery::{self, Options, Refusal, diagnose};
 use rand::rngs::SmallRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 /// When the survivor stops receiving entries, in the scripted runs.
 const BEHIND_AT: Nanos = secs(70);

@@ -8,7 +8,7 @@ use crate::sim::store::Position;
 use crate::sim::world::{Event, World, trace};
 use leasehold_frontend_core::engine::Limits;
 use leasehold_proto::time::LocalTime;
-use rand::Rng;
+use rand::RngExt;
 use std::time::Duration;
 
 impl World {

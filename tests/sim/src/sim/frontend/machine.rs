@@ -9,7 +9,7 @@ use leasehold_model::session::SessionBatch;
 use leasehold_proto::types::UpdateSeq;
 use leasehold_store_core::machine::Command;
 use rand::rngs::SmallRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use std::sync::Arc;
 
 #[derive(Debug, Clone, Copy, PartialEq)]

@@ -32,7 +32,7 @@ use leasehold_proto::time::{ClusterTime, LocalTime};
 use leasehold_proto::types::{Epoch, FrontendId, UpdateSeq};
 use leasehold_proto::v1;
 use prost::Message;
-use rand::Rng;
+use rand::RngExt;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;

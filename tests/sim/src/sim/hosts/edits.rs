@@ -8,7 +8,7 @@ use leasehold_proto::v1;
 use leasehold_store_core::machine::Command;
 use rand::rngs::SmallRng;
 use rand::seq::IndexedRandom;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use std::net::Ipv6Addr;
 
 /// Hosts share this many names, so that pools keep room for the other clients.

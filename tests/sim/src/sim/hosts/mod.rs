@@ -16,7 +16,7 @@ use leasehold_model::host::{Access, HostKey, KeyField, Reservation};
 use leasehold_proto::types::Prefix;
 use leasehold_proto::v1;
 use rand::rngs::SmallRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 

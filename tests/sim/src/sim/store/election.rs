@@ -10,7 +10,7 @@ use leasehold_proto::types::LogIndex;
 use leasehold_store_core::election::{Evidence, LogEnd, Phase, may_lead};
 use leasehold_store_core::machine::{CommandBatch, Machine};
 use leasehold_store_core::manager::LeaderClock;
-use rand::Rng;
+use rand::RngExt;
 use std::sync::Arc;
 
 /// How long a node listens for frontends after it starts.

@@ -9,7 +9,7 @@ use leasehold_proto::time::ClusterTime;
 use leasehold_proto::types::LogIndex;
 use leasehold_store_core::machine::{Command, CommandBatch, Outcome};
 use leasehold_store_core::manager::Token;
-use rand::Rng;
+use rand::RngExt;
 use std::hash::Hash;
 use std::sync::Arc;
 

@@ -10,7 +10,7 @@ use leasehold_model::session::ToStore;
 use leasehold_store_core::evidence::{Context, Verdict, weigh};
 use leasehold_store_core::machine::{Command, Machine};
 use leasehold_store_core::manager::{ConnectionId, ManagerOutput, SessionManager, Token};
-use rand::Rng;
+use rand::RngExt;
 
 /// Time between two ticks of a node.
 const TICK: Nanos = ms(50);

@@ -5,7 +5,7 @@ use crate::sim::world::{World, trace};
 use leasehold_proto::time::ClusterTime;
 use leasehold_proto::types::{ClusterId, LogIndex};
 use leasehold_store_core::machine::{Bootstrap, Command, Machine, OldRows, RestoreOptions};
-use rand::Rng;
+use rand::RngExt;
 use std::sync::Arc;
 
 const ROWS_PER_ENTRY: usize = 50;

@@ -7,7 +7,7 @@ use leasehold_proto::types::{IaKind, Prefix};
 use leasehold_proto::v1;
 use leasehold_store_core::machine::Command;
 use rand::rngs::SmallRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use super::plan::LINK;
 use super::wiring::{FACTORY_DUID, Line};

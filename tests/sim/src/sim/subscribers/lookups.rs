@@ -12,7 +12,7 @@ use leasehold_store_core::lookups::{
     LookupResult, RecentResults, Removals, Resolution, Verdict, answer,
 };
 use leasehold_store_core::machine::{Command, Outcome};
-use rand::Rng;
+use rand::RngExt;
 
 use super::changes::Source;
 use super::plan::LOOKUP;

@@ -3,7 +3,7 @@
 use leasehold_proto::v1;
 use rand::rngs::SmallRng;
 use rand::seq::IndexedRandom;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use super::changes::AccessChange;
 use super::wiring::Line;

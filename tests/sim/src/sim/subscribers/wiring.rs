@@ -10,7 +10,7 @@ use leasehold_model::relay_path;
 use leasehold_proto::lease::{Lease, LeaseExtra};
 use leasehold_proto::time::LocalTime;
 use leasehold_proto::v1;
-use rand::Rng;
+use rand::RngExt;
 
 use crate::sim::client::ClientState;
 use crate::sim::clock::ms;

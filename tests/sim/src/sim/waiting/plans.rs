@@ -13,7 +13,7 @@ use crate::sim::plan::{Flavour, Plan, Step};
 use leasehold_proto::types::Prefix;
 use leasehold_proto::v1;
 use rand::rngs::SmallRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 /// The size of the scarce pool.
 const ADDRESSES: u32 = 32;

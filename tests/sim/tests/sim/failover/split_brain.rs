@@ -13,7 +13,7 @@ use leasehold_sim::pair::{Client, Pair, Response, network};
 use leasehold_store_core::machine::{Command, OldRows, RestoreOptions};
 use leasehold_store_core::recovery::Source;
 use rand::rngs::SmallRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use super::{BOTH, frontend, router, secs};
 

@@ -23,7 +23,7 @@ use smallvec::SmallVec;
 use std::sync::Arc;
 
 /// Indexes of a client's classes, in configuration order.
-pub(crate) type Classes = SmallVec<[usize; 4]>;
+pub(crate) type Classes = SmallVec<usize, 4>;
 
 /// The configuration that applies to an admitted client.
 pub(crate) struct ClientProfile {
@@ -82,7 +82,7 @@ fn evaluate(
     mut event: Option<&mut TraceEvent>,
 ) -> Result<Classes, Discard> {
     let levels = sender.relay.map(RelayChain::levels).unwrap_or_default();
-    let relays: SmallVec<[_; 2]> = levels.iter().map(relay_facts).collect();
+    let relays: SmallVec<_, 2> = levels.iter().map(relay_facts).collect();
     let mut facts = facts(sender, &environment, &relays);
     // Finding the MAC address scans the relay's options, so it is skipped if no class needs it.
     if index.needs_mac {
@@ -178,7 +178,7 @@ pub(crate) fn value_of(
     classes: &Classes,
 ) -> Option<Vec<u8>> {
     let levels = sender.relay.map(RelayChain::levels).unwrap_or_default();
-    let relays: SmallVec<[_; 2]> = levels.iter().map(relay_facts).collect();
+    let relays: SmallVec<_, 2> = levels.iter().map(relay_facts).collect();
     let facts = Facts {
         mac: host::mac_of(sender),
         ..facts(sender, environment, &relays)

@@ -248,7 +248,7 @@ impl ClientInterface {
 }
 
 /// Hardware type and address; empty if there are none.
-type LinkLayer = SmallVec<[u8; 32]>;
+type LinkLayer = SmallVec<u8, 32>;
 
 fn link_layer(kind: [u8; 2], address: &[u8]) -> LinkLayer {
     // Some senders report Ethernet (1) as "IEEE 802" (6).
@@ -270,7 +270,7 @@ fn link_layer_in_duid(duid: &[u8]) -> LinkLayer {
 fn link_layer_in_address(address: [u8; 16]) -> LinkLayer {
     match address {
         [0xfe, 0x80, .., a, b, c, 0xff, 0xfe, d, e, f] => {
-            LinkLayer::from_slice(&[0, 1, a ^ 2, b, c, d, e, f])
+            LinkLayer::from(&[0, 1, a ^ 2, b, c, d, e, f])
         }
         _ => LinkLayer::new(),
     }

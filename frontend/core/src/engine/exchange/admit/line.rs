@@ -62,7 +62,7 @@ pub(crate) fn find_leases(
         }
     };
 
-    let ias: SmallVec<[(IaKind, Iaid); 2]> = message
+    let ias: SmallVec<(IaKind, Iaid), 2> = message
         .ias
         .iter()
         .map(|ia| (ia.kind, Iaid(ia.iaid)))

@@ -20,7 +20,7 @@ use smallvec::SmallVec;
 #[derive(Debug)]
 pub(crate) struct Hints {
     /// Candidate pools, in order of preference.
-    pub(crate) pools: SmallVec<[PoolId; 4]>,
+    pub(crate) pools: SmallVec<PoolId, 4>,
     /// The exact address or prefix requested from one of these pools (PD-05).
     pub(super) hint: Option<Prefix>,
     /// The client asked for a prefix length, and the pools are ordered by it (PD-04).
@@ -133,7 +133,7 @@ impl Hints {
 }
 
 /// All records of an IA's binding.
-pub(crate) fn known_leases(leases: &Leases, ia: IaRef<'_>) -> SmallVec<[KnownLease; 2]> {
+pub(crate) fn known_leases(leases: &Leases, ia: IaRef<'_>) -> SmallVec<KnownLease, 2> {
     let mut known = SmallVec::new();
     leases.records().leases_of(ia, &mut known);
     known

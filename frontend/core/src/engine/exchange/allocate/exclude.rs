@@ -56,7 +56,7 @@ fn excluded_of(cx: &Context<'_, '_>, delegated: Prefix) -> Option<Prefix> {
 }
 
 /// Encodes the option's data (PD-09).
-fn encode(delegated: Prefix, excluded: Prefix) -> SmallVec<[u8; 17]> {
+fn encode(delegated: Prefix, excluded: Prefix) -> SmallVec<u8, 17> {
     let subnet_bits = excluded.len_bits().saturating_sub(delegated.len_bits());
     let subnet = excluded
         .bits()
@@ -66,7 +66,7 @@ fn encode(delegated: Prefix, excluded: Prefix) -> SmallVec<[u8; 17]> {
 
     let mut data = SmallVec::new();
     data.push(excluded.len_bits());
-    data.extend_from_slice(&subnet[..usize::from(subnet_bits.div_ceil(8))]);
+    data.extend_from_slice_copy(&subnet[..usize::from(subnet_bits.div_ceil(8))]);
     data
 }
 

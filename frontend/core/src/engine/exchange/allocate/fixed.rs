@@ -261,8 +261,7 @@ fn prefixes_for(cx: &Context<'_, '_>, leases: &Leases, host: &Host, ia: &Ia<'_>)
     };
 
     // This runs for each IA of a message, so the list must not allocate.
-    let own_ias: SmallVec<[&Ia<'_>; IAS_MAX]> =
-        cx.message.ias_of(ia.kind).filter(is_hosts).collect();
+    let own_ias: SmallVec<&Ia<'_>, IAS_MAX> = cx.message.ias_of(ia.kind).filter(is_hosts).collect();
     let ias = || own_ias.iter();
 
     let fixed = host.fixed.iter().copied().filter(|prefix| {
@@ -276,7 +275,7 @@ fn prefixes_for(cx: &Context<'_, '_>, leases: &Leases, host: &Host, ia: &Ia<'_>)
             .find(|ia| listed_prefixes(ia).any(|listed| listed == prefix))
             .map(|ia| ia.iaid)
     };
-    let placements: SmallVec<[(Prefix, Option<u32>); 4]> =
+    let placements: SmallVec<(Prefix, Option<u32>), 4> =
         fixed.map(|prefix| (prefix, listed_in(prefix))).collect();
 
     // Each lease that no IA lists takes the next of these IAs.

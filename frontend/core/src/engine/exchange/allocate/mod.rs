@@ -109,7 +109,7 @@ pub(super) fn pools_with_leases(
     cx: &Context<'_, '_>,
     leases: &Leases,
     plan: &Plan,
-) -> SmallVec<[PoolId; 4]> {
+) -> SmallVec<PoolId, 4> {
     let mut pools = SmallVec::new();
     let mut add = |pool: PoolId| {
         if !pools.contains(&pool) {

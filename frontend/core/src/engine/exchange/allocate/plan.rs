@@ -115,7 +115,7 @@ pub(crate) enum IaOutcome {
 pub(crate) struct IaAnswer {
     pub(crate) kind: IaKind,
     pub(crate) iaid: u32,
-    pub(crate) entries: SmallVec<[LeaseEntry; 2]>,
+    pub(crate) entries: SmallVec<LeaseEntry, 2>,
     pub(crate) status: Option<Status>,
     pub(crate) outcome: IaOutcome,
     /// Why no lease could be assigned, for traces.
@@ -228,7 +228,7 @@ pub(crate) struct Plan {
     pub(crate) rapid_commit: bool,
     /// The status at the top level of the message.
     pub(crate) status: Option<Status>,
-    pub(crate) ias: SmallVec<[IaAnswer; 2]>,
+    pub(crate) ias: SmallVec<IaAnswer, 2>,
     /// An IA gets nothing now but may soon, so the client should renew early.
     pub(crate) retry_soon: bool,
     /// The client's next renewal may free a reservation, or give it one.

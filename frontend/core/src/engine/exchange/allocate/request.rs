@@ -166,7 +166,7 @@ pub(super) struct IaLeases {
     /// An ended or free lease that the client gets back if possible (SV-363).
     pub(super) previous: Option<Prefix>,
     /// Prefixes that the client prefers to its current ones, best first.
-    pub(super) alternatives: SmallVec<[Alternative; 2]>,
+    pub(super) alternatives: SmallVec<Alternative, 2>,
     /// How many leases a new one replaces.
     pub(super) replaces: usize,
 }

@@ -31,8 +31,8 @@ struct Entry {
 /// The pools of one relationship on one link, in the order of the configuration.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct LinkPools {
-    addresses: SmallVec<[Entry; 1]>,
-    prefixes: SmallVec<[Entry; 1]>,
+    addresses: SmallVec<Entry, 1>,
+    prefixes: SmallVec<Entry, 1>,
     /// At least one pool uses Prefix Exclude.
     has_excluding: bool,
 }
@@ -166,7 +166,7 @@ impl<'a> OpenPools<'a> {
     }
 
     /// The pools of prefixes of exactly this length.
-    pub(crate) fn of_length(self, length: u8) -> SmallVec<[PoolId; 4]> {
+    pub(crate) fn of_length(self, length: u8) -> SmallVec<PoolId, 4> {
         self.of(IaKind::Pd)
             .filter(|entry| entry.length == length)
             .map(|entry| entry.id)
@@ -199,12 +199,12 @@ impl<'a> OpenPools<'a> {
         kind: IaKind,
         length_hint: Option<u8>,
         first: Option<PoolId>,
-    ) -> SmallVec<[PoolId; 4]> {
+    ) -> SmallVec<PoolId, 4> {
         // Reserve up front, so that a link with many pools costs one allocation.
-        let mut order: SmallVec<[PoolId; 4]> = SmallVec::with_capacity(self.all(kind).len());
+        let mut order: SmallVec<PoolId, 4> = SmallVec::with_capacity(self.all(kind).len());
         match (kind, length_hint) {
             (IaKind::Pd, Some(wanted)) => {
-                let mut by_length: SmallVec<[&Entry; 4]> =
+                let mut by_length: SmallVec<&Entry, 4> =
                     SmallVec::with_capacity(self.all(kind).len());
                 by_length.extend(self.of(kind));
                 by_length.sort_by_key(|entry| match wanted.checked_sub(entry.length) {
@@ -226,7 +226,6 @@ impl<'a> OpenPools<'a> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use smallvec::smallvec;
 
     fn pools() -> LinkPools {
         let entry = |id, length, audience| Entry {
@@ -244,14 +243,15 @@ mod tests {
             renew_only: false,
         };
         LinkPools {
-            addresses: smallvec![entry(1, 128, Audience::All), entry(2, 128, Audience::All)],
-            prefixes: smallvec![
+            addresses: [entry(1, 128, Audience::All), entry(2, 128, Audience::All)].into(),
+            prefixes: [
                 entry(3, 64, Audience::All),
                 entry(4, 56, Audience::All),
                 entry(5, 48, Audience::All),
                 entry(6, 56, Audience::Classes([7].into())),
                 entry(7, 60, Audience::All),
-            ],
+            ]
+            .into(),
             has_excluding: true,
         }
     }

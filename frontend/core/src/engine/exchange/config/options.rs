@@ -125,7 +125,7 @@ impl OptionSet {
 }
 
 /// The option sets that apply to a client, highest precedence first.
-pub(crate) type ApplicableOptions<'s> = SmallVec<[&'s OptionSet; 6]>;
+pub(crate) type ApplicableOptions<'s> = SmallVec<&'s OptionSet, 6>;
 
 /// The options of one pool.
 #[derive(Debug)]
@@ -275,7 +275,7 @@ impl ScopedOptions {
         link: LinkAt,
         classes: &[usize],
         host_options: Option<&'s OptionSet>,
-        pools: impl FnOnce() -> SmallVec<[PoolId; 4]>,
+        pools: impl FnOnce() -> SmallVec<PoolId, 4>,
     ) -> ApplicableOptions<'s> {
         let mut sets = ApplicableOptions::new();
         if let Some(host) = host_options {
@@ -286,7 +286,7 @@ impl ScopedOptions {
         }
 
         if self.has_pool_options() {
-            let mut pool_options: SmallVec<[&PoolOptions; 4]> =
+            let mut pool_options: SmallVec<&PoolOptions, 4> =
                 pools().iter().filter_map(|id| self.pools.get(id)).collect();
             if let [
                 PoolOptions {
@@ -326,7 +326,7 @@ pub(crate) fn for_each_selected<'s, E>(
         return Ok(());
     }
 
-    let mut chosen: SmallVec<[&'s Entry; 16]> = SmallVec::new();
+    let mut chosen: SmallVec<&'s Entry, 16> = SmallVec::new();
     for (at, set) in sets.iter().enumerate() {
         let above = &sets[..at];
         let below = &sets[at + 1..];

@@ -26,7 +26,7 @@ struct ServerPools {
 pub(crate) struct Topology {
     network: Arc<Network>,
     /// By position of the link: the relationships that have pools there, in the order of the configuration.
-    links: Vec<SmallVec<[ServerPools; 1]>>,
+    links: Vec<SmallVec<ServerPools, 1>>,
     /// Relationships in which this frontend is a partner.
     own: Vec<RelationshipAt>,
     pub(crate) classes: ClassIndex,
@@ -213,8 +213,8 @@ impl Topology {
 }
 
 /// For each link, the relationships that have pools there, with those pools.
-fn pools_by_link(network: &Network) -> Vec<SmallVec<[ServerPools; 1]>> {
-    let mut links: Vec<SmallVec<[ServerPools; 1]>> =
+fn pools_by_link(network: &Network) -> Vec<SmallVec<ServerPools, 1>> {
+    let mut links: Vec<SmallVec<ServerPools, 1>> =
         network.links.iter().map(|_| SmallVec::new()).collect();
 
     for (position, relationship) in network.relationships.iter().enumerate() {

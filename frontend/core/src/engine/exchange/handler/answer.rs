@@ -600,7 +600,7 @@ fn may_be_served_elsewhere(at: LinkAndServer<'_>, inbound: Inbound<'_, '_>) -> b
 }
 
 /// The names of the pools in which the client has leases.
-fn pool_names<'a>(cx: &Context<'a, '_>, leases: &Leases, plan: &Plan) -> SmallVec<[&'a str; 4]> {
+fn pool_names<'a>(cx: &Context<'a, '_>, leases: &Leases, plan: &Plan) -> SmallVec<&'a str, 4> {
     let pools = pools_with_leases(cx, leases, plan)
         .into_iter()
         .filter_map(|id| cx.topology.network().pool(id));

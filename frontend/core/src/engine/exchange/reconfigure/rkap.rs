@@ -6,8 +6,7 @@
 use super::clients::Target;
 use crate::codec::wire::{msg, opt};
 use crate::codec::{EncodeError, TransactionId, Writer};
-use hmac::digest::KeyInit;
-use hmac::{Hmac, Mac};
+use hmac::{Hmac, KeyInit, Mac};
 use leasehold_proto::reconfigure::ReconfigureSecret;
 use md5::Md5;
 use sha2::Sha256;

@@ -30,7 +30,7 @@ pub(crate) const PAYLOAD_LEN_MAX: usize = 1500 - HEADERS_LEN;
 const OPTION_HEADER_LEN: usize = 4;
 
 /// Codes of the options omitted from a response.
-pub(super) type OmittedOptions = SmallVec<[u16; 8]>;
+pub(super) type OmittedOptions = SmallVec<u16, 8>;
 
 /// Encodes a response into `out`, with one Relay-reply level per relay. Returns the options omitted for lack of space
 /// (SV-113). Fails if it does not fit even without them.

@@ -15,7 +15,7 @@ use smallvec::SmallVec;
 /// The IA_TAs to answer. Fails if one is malformed, which drops the message.
 pub(crate) fn temporary_ias<'m>(
     message: &ClientMessage<'m>,
-) -> Result<SmallVec<[TemporaryIa<'m>; 2]>, Discard> {
+) -> Result<SmallVec<TemporaryIa<'m>, 2>, Discard> {
     let ias = message.temporary_ias()?;
     if message.kind == MessageKind::InformationRequest && !ias.is_empty() {
         return Err(Discard::IaInInformationRequest);

@@ -37,7 +37,7 @@ pub(crate) struct ReplyMeta {
     pub(crate) cause: Option<Cause>,
     /// Set if the client is being traced.
     pub(crate) traced: Option<Box<TraceMark>>,
-    client: SmallVec<[u8; 32]>,
+    client: SmallVec<u8, 32>,
     promised: Prefixes,
 }
 
@@ -62,7 +62,7 @@ impl ReplyMeta {
             message_type: plan.message_type,
             cause,
             traced: None,
-            client: SmallVec::from_slice(client),
+            client: SmallVec::from(client),
             promised: promised.map(|entry| entry.prefix).collect(),
         }
     }

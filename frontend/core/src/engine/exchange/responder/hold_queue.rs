@@ -306,7 +306,7 @@ impl HoldQueue {
     }
 
     /// The serial numbers of the messages that await a result for this client, oldest first.
-    pub(crate) fn serials_of_client(&self, client: u64) -> SmallVec<[u64; 2]> {
+    pub(crate) fn serials_of_client(&self, client: u64) -> SmallVec<u64, 2> {
         let entries = self.by_client.range((client, 0)..=(client, u64::MAX));
         entries.map(|(_, serial)| *serial).collect()
     }

@@ -386,7 +386,7 @@ impl Fixture {
         let mut answers = Vec::new();
         for _ in 0..4 {
             self.drain();
-            let batches: Vec<_> = self.to_store.drain(..).collect();
+            let batches: Vec<_> = std::mem::take(&mut self.to_store);
             for message in batches {
                 if let ToStore::Batch(batch) = message {
                     answers.extend(self.event(StoreEvent::Batch(BatchOutcome {

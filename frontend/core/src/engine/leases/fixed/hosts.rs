@@ -59,7 +59,7 @@ impl Hosts {
         iaids: impl Iterator<Item = u32> + Clone,
         mut visit: impl FnMut(&[u8]) -> Option<T>,
     ) -> Option<T> {
-        let mut key = SmallVec::<[u8; 256]>::new();
+        let mut key = SmallVec::<u8, 256>::new();
         let mut look_up = |shape: u8, link_layer: &[u8], iaid: &[u8]| {
             let mut fields = fields;
             fields[KeyField::LinkLayer as usize] = link_layer;
@@ -69,7 +69,7 @@ impl Hosts {
                 return None;
             }
             key.clear();
-            HostKey::write(shape, &fields, |part| key.extend_from_slice(part));
+            HostKey::write(shape, &fields, |part| key.extend_from_slice_copy(part));
             visit(&key)
         };
 

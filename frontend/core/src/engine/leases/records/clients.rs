@@ -25,7 +25,7 @@ const HELD_MAX: usize = 64;
 const FREE_MAX: usize = 16;
 
 /// Record indexes, newest first.
-pub(super) type Found = SmallVec<[u32; SMALL_MAX]>;
+pub(super) type Found = SmallVec<u32, SMALL_MAX>;
 
 #[derive(Clone, Copy)]
 pub(super) struct ClientRef<'a> {

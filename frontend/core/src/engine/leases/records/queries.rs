@@ -29,7 +29,7 @@ impl Records {
 
     /// Replaces the contents of `out` with the IA's leases, sorted by prefix: at most 64 held and 16 free ones. A
     /// free lease was last held by this IA and may be reassigned at any time.
-    pub(crate) fn leases_of(&self, ia: IaRef<'_>, out: &mut SmallVec<[KnownLease; 2]>) {
+    pub(crate) fn leases_of(&self, ia: IaRef<'_>, out: &mut SmallVec<KnownLease, 2>) {
         out.clear();
         for record in self.held(ia).chain(self.free(ia)) {
             out.push(KnownLease {

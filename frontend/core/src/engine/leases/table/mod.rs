@@ -175,7 +175,7 @@ impl LeaseTable {
                 .flat_map(|(first, last)| first..=last)
                 .map(|slot| pool.geometry.prefix_at(slot))
         });
-        let before: SmallVec<[_; 1]> = slots
+        let before: SmallVec<_, 1> = slots
             .take(MARKED_MAX)
             .map(|slot| (slot, self.records.vacancy(slot)))
             .collect();

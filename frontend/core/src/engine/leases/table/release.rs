@@ -102,7 +102,7 @@ impl LeaseTable {
         let Some(first) = unsettled.next() else {
             return;
         };
-        let changing: SmallVec<[Prefix; 2]> = std::iter::once(first).chain(unsettled).collect();
+        let changing: SmallVec<Prefix, 2> = std::iter::once(first).chain(unsettled).collect();
 
         for prefix in changing {
             if !used.contains(&prefix) {

@@ -49,7 +49,9 @@ impl Leaf {
         // Unlike those of a binary search, these reads do not wait for each other's cache misses.
         let lines = self
             .entries
-            .chunks_exact(LINE_LEN)
+            .as_chunks::<LINE_LEN>()
+            .0
+            .iter()
             .filter(|line| line[LINE_LEN - 1].0 < key)
             .count();
         let lower = self.entries[lines * LINE_LEN..]

@@ -11,7 +11,7 @@ use super::{Fixture, Msg};
 use crate::codec::reply::unwrap_relay_reply;
 use crate::codec::wire::{msg, opt};
 use crate::engine::ReplyTo;
-use hmac::{Hmac, Mac};
+use hmac::{Hmac, KeyInit, Mac};
 use leasehold_model::session::StoreEvent;
 use leasehold_proto::lease::{LeaseExtra, LeaseState, RelayData};
 use leasehold_proto::reconfigure::{
@@ -134,7 +134,7 @@ impl SentReconfigure {
             .expect("the digest is in the message");
         let mut zeroed = self.message.clone();
         zeroed[at..at + 16].fill(0);
-        let mut mac: Hmac<Md5> = Mac::new_from_slice(&key).unwrap();
+        let mut mac = Hmac::<Md5>::new_from_slice(&key).unwrap();
         mac.update(&zeroed);
         mac.verify_slice(&digest)
             .expect("the digest of the whole message");

@@ -1,0 +1,2 @@
+// The bundler resolves imports of style sheets.
+declare module "*.css";
