@@ -14,6 +14,8 @@ use leasehold_load::{Outcome, Plan, Run};
 use leasehold_proto::lease::{Lease, LeaseState};
 use leasehold_proto::types::Prefix;
 
+use crate::build_dir::profile_dir;
+
 /// The relay's address on the clients' link.
 pub const LINK_ADDRESS: Ipv6Addr = Ipv6Addr::new(0x2001, 0xdb8, 1, 0, 0, 0, 0, 1);
 
@@ -84,14 +86,9 @@ pub fn binary() -> PathBuf {
     if let Some(binary) = std::env::var_os("LEASEHOLD") {
         return binary.into();
     }
-    let test = std::env::current_exe().expect("the test binary's path");
-    // Tests are in `deps`, whereas the benchmark is next to the binary.
-    let dir = test
-        .ancestors()
-        .skip(1)
-        .find(|dir| !dir.ends_with("deps"))
-        .expect("a parent directory");
-    let binary = dir.join("leasehold");
+    let binary = profile_dir()
+        .expect("the build directory")
+        .join("leasehold");
     assert!(
         binary.is_file(),
         "{} is missing: run `cargo test` without `--package`",

@@ -16,6 +16,7 @@
 //!
 //! The tests themselves are in `tests/tests/integration`.
 
+mod build_dir;
 pub mod clients;
 pub mod cluster;
 pub mod debian;

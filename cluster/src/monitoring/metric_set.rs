@@ -53,15 +53,8 @@ enum Samples {
 #[derive(Debug, Default)]
 pub(crate) struct MetricSet(Vec<(&'static str, &'static str, Samples)>);
 
-/// Escapes label values, which `prometheus_client` does not do.
 fn labels<const N: usize>(names: [&'static str; N], values: [&str; N]) -> Labels {
-    let escaped = |value: &str| {
-        value
-            .replace('\\', "\\\\")
-            .replace('"', "\\\"")
-            .replace('\n', "\\n")
-    };
-    names.into_iter().zip(values.map(escaped)).collect()
+    names.into_iter().zip(values.map(str::to_owned)).collect()
 }
 
 impl MetricSet {

@@ -15,6 +15,8 @@ use std::process::Command;
 
 use anyhow::{Context as _, Result, bail};
 
+use crate::build_dir::profile_dir;
+
 /// The programs that can be fetched, each with the Debian package that holds it.
 pub const PACKAGES: &[(&str, &str)] = &[
     ("dhclient", "isc-dhcp-client"),
@@ -177,12 +179,7 @@ fn cached(name: &str, fill: impl FnOnce(&Path) -> Result<()>) -> Result<PathBuf>
 
 /// The cache: `test-programs` in cargo's target directory.
 fn cache_dir() -> Result<PathBuf> {
-    let test = std::env::current_exe().context("cannot locate the test binary")?;
-    // Tests are in the profile's `deps`, whereas the benchmark is directly in the profile's directory.
-    let target = test.ancestors().filter(|dir| !dir.ends_with("deps")).nth(2);
-    let target =
-        target.with_context(|| format!("{} is not in a cargo target directory", test.display()))?;
-    Ok(target.join("test-programs"))
+    Ok(profile_dir()?.with_file_name("test-programs"))
 }
 
 /// Finds the program in an unpacked tree.
