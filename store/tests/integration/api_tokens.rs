@@ -229,7 +229,7 @@ async fn credentials_end_on_every_node_and_stream() {
     .await;
     assert_ends(Ok(stream)).await;
 
-    // A token works without quorum, but not after a restore, which may have lost its revocation.
+    // A token works without quorum, but not after a restore on new machines, which may have lost its revocation.
     let (kept, id) = create(&cluster, Role::Viewer).await;
     let last = cluster.leader().await;
     for name in ["s1", "s2", "s3"].into_iter().filter(|name| *name != last) {
@@ -245,6 +245,7 @@ async fn credentials_end_on_every_node_and_stream() {
     )
     .unwrap();
     assert!(String::from_utf8_lossy(&std::fs::read(&file).unwrap()).contains(&id));
+    cluster.ca.as_ref().unwrap().lose_saved_credentials();
     let restored = Cluster::start_from(
         cluster.ca.take(),
         Some(RestoreFrom {

@@ -51,6 +51,16 @@ impl TestCa {
         params.signed_by(&key, &self.issuer).unwrap().pem() + &key.serialize_pem()
     }
 
+    /// Deletes the nodes' copies of the credentials, which are beside their certificates.
+    pub(crate) fn lose_saved_credentials(&self) {
+        for entry in fs::read_dir(self.dir.path()).unwrap() {
+            let path = entry.unwrap().path();
+            if path.extension().is_some_and(|it| it == "credentials") {
+                fs::remove_file(path).unwrap();
+            }
+        }
+    }
+
     /// Revokes all certificates of a name.
     pub(crate) fn revoke(&self, role: Role, name: &str) {
         let identity = Identity::new("berlin", role, name).unwrap().to_string();
