@@ -275,7 +275,7 @@ pub(crate) fn unreported(cluster: &Deployment<'_>) -> Result<f64> {
         .sum())
 }
 
-pub(crate) fn spawn_ready(lab: &Lab, side: Side, argv: &[OsString], ready: &str) -> Result<Proc> {
+fn spawn_ready(lab: &Lab, side: Side, argv: &[OsString], ready: &str) -> Result<Proc> {
     let mut process = lab.spawn(Node::Frontend(side), argv)?;
     process.wait_output(ready, TIMEOUT)?;
     Ok(process)

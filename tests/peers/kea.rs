@@ -11,7 +11,7 @@ use leasehold_tests::debian;
 use leasehold_tests::netns::{Lab, Node, Proc, Side};
 use serde_json::{Value, json};
 
-use crate::contestant::{TIMEOUT, spawn_ready};
+use crate::contestant::TIMEOUT;
 
 /// One release of Kea.
 struct Release {
@@ -162,7 +162,7 @@ fn start(
         "valid-lifetime": 7200,
         "hooks-libraries": hooks,
         "subnet6": [subnet],
-        "loggers": [logger("kea-dhcp6", "WARN"), logger("kea-dhcp6.dhcp6", "INFO"), logger("kea-dhcp6.ha-hooks", "INFO")],
+        "loggers": [logger("kea-dhcp6", "WARN"), logger("kea-dhcp6.ha-hooks", "INFO")],
     }});
     fs::write(dir.join("kea.conf"), file.to_string())?;
     let setting = |name: &str, path: &Path| format!("{name}={}", path.display()).into();
@@ -174,5 +174,6 @@ fn start(
     argv.push(setting("KEA_DHCP_DATA_DIR", dir));
     argv.extend(release.argv.iter().cloned());
     argv.extend(["-c".into(), dir.join("kea.conf").into()]);
-    spawn_ready(lab, side, &argv, "DHCP6_STARTED")
+    // The logger that would announce the start also logs every message. The first client waits instead.
+    lab.spawn(Node::Frontend(side), &argv)
 }
