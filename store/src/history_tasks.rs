@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use leasehold_proto::v1::{HistoryPage, ListChangesRequest, TimeSpan};
 use leasehold_proto_grpc::services::admin_client::AdminClient;
+use leasehold_proto_grpc::timer::next_tick;
 use leasehold_store_formats::export::{HistoryFile, HistoryPages};
 use leasehold_store_raft::{Connector, MAX_MESSAGE_BYTES, NodeAddress, RaftNode};
 use tokio::task::spawn_blocking;
@@ -33,7 +34,7 @@ pub(crate) async fn fill_gaps(
 ) {
     let mut last_attempt: Option<(Vec<u64>, Instant)> = None;
     loop {
-        sleep(POLL_INTERVAL).await;
+        next_tick(POLL_INTERVAL).await;
 
         // New gaps are tried at once, and known ones only after a pause.
         if let Some((known, at)) = &last_attempt
@@ -166,7 +167,7 @@ pub(crate) async fn write_lines(history: Arc<History>) {
             .await
             .unwrap_or(false)
         {
-            sleep(POLL_INTERVAL).await;
+            next_tick(POLL_INTERVAL).await;
         }
     }
 }

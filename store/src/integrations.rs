@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use leasehold_proto::v1::SharedSettings;
+use leasehold_proto_grpc::timer::next_tick;
 use leasehold_store_hooks::OpenError;
 use leasehold_store_raft::Change;
 use tokio::sync::watch;
@@ -78,7 +79,7 @@ pub(crate) async fn run(outbox: Outbox, mut latest: watch::Receiver<Arc<Integrat
 pub(crate) async fn watch_missing(outbox: Outbox) {
     let mut reported = Vec::new();
     loop {
-        sleep(CHECK_INTERVAL).await;
+        next_tick(CHECK_INTERVAL).await;
 
         let missing = outbox
             .node

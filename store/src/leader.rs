@@ -281,9 +281,8 @@ impl Leader {
         let unix_ms = replica.unix_ms_for_entry();
         let due = replica.machine.next_due().is_some_and(|due| due <= stamp)
             || replica.machine.format() < self.format
-            || replica
-                .recent
-                .open_second_ends_ms()
+            || self
+                .watched_second_ends_ms(&replica)
                 .is_some_and(|ends| ends <= unix_ms)
             || replica.history.is_some() && self.last_tick + SILENCE_MAX <= now;
         let may_tick = self.next_tick(&replica.machine) <= now;
@@ -323,6 +322,12 @@ impl Leader {
                 commands,
             },
         ))
+    }
+
+    /// When an entry is due that tells watchers that a second has no further changes.
+    fn watched_second_ends_ms(&self, replica: &Replica) -> Option<u64> {
+        let ends = replica.recent.open_second_ends_ms();
+        ends.filter(|_| self.node.is_watched())
     }
 
     /// Until when the pending commands wait for further batches, if they do.
@@ -432,9 +437,8 @@ impl Leader {
             LocalTime::NEVER
         };
 
-        let until_second_ends_ms = replica
-            .recent
-            .open_second_ends_ms()
+        let until_second_ends_ms = self
+            .watched_second_ends_ms(&replica)
             .map(|ends| ends.saturating_sub(clock::unix_ms()));
         let longest_pause = until_second_ends_ms.map_or(STATES_INTERVAL, |ms| {
             Duration::from_millis(ms).clamp(TICK_PAUSE, STATES_INTERVAL)

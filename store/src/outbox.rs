@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use leasehold_proto::time::LocalTime;
+use leasehold_proto_grpc::timer::next_tick;
 use leasehold_store_core::machine::{Command, Machine, Outcome};
 use leasehold_store_raft::RaftNode;
 use tokio::sync::{mpsc, oneshot, watch};
@@ -67,7 +68,7 @@ impl Outbox {
                 // response arrived.
                 leader_until.send_replace(requested_at + LEADER_LEASE);
             }
-            sleep(LEADER_LEASE / 4).await;
+            next_tick(LEADER_LEASE / 4).await;
         }
     }
 

@@ -1,6 +1,6 @@
 //! Keeps the session's position and the network configuration beside the journal, for the next process.
 //!
-//! A background thread replaces each file atomically, so a power cut leaves the old version or the new one.
+//! A background thread writes the files in such a way that a power cut leaves the new version or an older one.
 
 use std::fs;
 use std::os::unix::fs::FileExt;
@@ -9,7 +9,7 @@ use std::sync::{Arc, mpsc};
 use std::time::Duration;
 
 use leasehold_frontend_core::engine::Engine;
-use leasehold_frontend_core::engine::leases::{decode_network, encode_network};
+use leasehold_frontend_core::engine::leases::{POSITION_BLOCK_LEN, decode_network, encode_network};
 use leasehold_model::network::Network;
 use leasehold_proto::time::LocalTime;
 
@@ -169,12 +169,25 @@ fn write_updates(base: &Path, updates: &mpsc::Receiver<Update>, done: &mpsc::Sen
 
 fn write_update(base: &Path, update: &Update) -> Result<(), OpenError> {
     if let Some(position) = &update.position {
-        replace(with_suffix(base, POSITION), position)?;
+        save_position(with_suffix(base, POSITION), position)?;
     }
     if let Some(network) = &update.network {
         replace(with_suffix(base, NETWORK), &encode_network(network))?;
     }
     Ok(())
+}
+
+/// Overwrites the last block if nothing else has changed. Replacing a file makes the disk write ten times as much.
+fn save_position(path: PathBuf, bytes: &[u8]) -> Result<(), OpenError> {
+    let (file, saved) = open_locked(&path)?;
+    let (head, last_block) = bytes.split_at(bytes.len() - POSITION_BLOCK_LEN);
+    if !saved.starts_with(head) {
+        return replace(path, bytes);
+    }
+
+    file.write_all_at(last_block, head.len() as u64)
+        .and_then(|()| file.sync_data())
+        .map_err(|source| OpenError::File { path, source })
 }
 
 fn replace(path: PathBuf, bytes: &[u8]) -> Result<(), OpenError> {

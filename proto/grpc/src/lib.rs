@@ -14,6 +14,7 @@ pub mod process;
 pub mod signer;
 pub mod succession;
 pub mod text;
+pub mod timer;
 pub mod tls;
 pub mod token;
 pub mod unavailable;

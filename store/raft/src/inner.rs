@@ -2,6 +2,7 @@
 
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
+use std::time::Instant;
 
 use arc_swap::ArcSwap;
 use leasehold_proto::v1;
@@ -38,8 +39,8 @@ pub(crate) struct Inner {
     pub(crate) scaler: Arc<TimeoutScaler>,
     /// Incoming streams from other nodes.
     pub(crate) slots: Slots,
-    /// Whether a leader has made contact since the last check.
-    pub(crate) leader_seen: AtomicBool,
+    /// When a leader last made contact.
+    pub(crate) leader_seen: Mutex<Option<Instant>>,
     /// Whether contact with the leader has timed out.
     pub(crate) leader_lost: AtomicBool,
     /// Whether the node is giving up its vote, and must not ask for it again.
@@ -64,6 +65,10 @@ pub(crate) struct Inner {
 }
 
 impl Inner {
+    pub(crate) fn has_watcher(&self) -> bool {
+        Arc::strong_count(&self.watchers) > 1
+    }
+
     /// The replica is locked while an entry is applied. Replication must keep running during that wait.
     fn read_replica<T>(&self, read: impl FnOnce(&dyn AnyReplica) -> T) -> T {
         let locked = || read(&*self.replica);

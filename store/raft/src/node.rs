@@ -202,6 +202,12 @@ impl<R: Replicated> RaftNode<R> {
         Arc::clone(&self.inner.watchers)
     }
 
+    /// Whether any member has a watcher. Only the leader knows about those of other members.
+    #[must_use]
+    pub fn is_watched(&self) -> bool {
+        self.inner.has_watcher() || self.inner.channels.inner.peers.have_watcher()
+    }
+
     /// Names of the members that may not support this binary's newest payload format, because they run an older
     /// release or have not responded yet.
     #[must_use]
@@ -506,7 +512,7 @@ fn start(
             disk_speed,
             scaler,
             slots: Slots::default(),
-            leader_seen: AtomicBool::new(false),
+            leader_seen: Mutex::default(),
             leader_lost: AtomicBool::new(false),
             is_stopping: AtomicBool::new(false),
             witness: Mutex::default(),

@@ -6,6 +6,7 @@
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::Instant;
 
 use futures::{FutureExt, Stream, StreamExt, stream};
 use leasehold_proto::process::VERSION;
@@ -51,14 +52,9 @@ impl RaftService {
         })
     }
 
-    /// Acquires a stream slot for the caller. Fails while the disk is hung, since incoming messages would pile up.
+    /// Acquires a stream slot for the caller.
     fn slot(&self, gate: &Gate, kind: StreamKind) -> Result<Slot, Status> {
-        if self.inner.disk_speed.is_hung() {
-            let name = &self.inner.config.name;
-            return Err(Status::unavailable(format!(
-                "the disk of `{name}` is not responding"
-            )));
-        }
+        gate.check_disk()?;
         let caller = gate
             .caller
             .identity()
@@ -142,6 +138,17 @@ impl Gate {
         Ok(call)
     }
 
+    /// Fails while the disk is hung, since incoming messages would pile up.
+    fn check_disk(&self) -> Result<(), Status> {
+        if self.inner.disk_speed.is_hung() {
+            let name = &self.inner.config.name;
+            return Err(Status::unavailable(format!(
+                "the disk of `{name}` is not responding"
+            )));
+        }
+        Ok(())
+    }
+
     fn check_not_forked(&self) -> Result<(), Status> {
         let name = &self.inner.config.name;
         match self.inner.rival.get() {
@@ -157,6 +164,7 @@ impl Gate {
         &self,
         mut message: v1::RaftAppendRequest,
     ) -> Result<AppendEntriesRequest<Types>, Status> {
+        self.check_disk()?;
         let call = message.call.take();
         self.check_call(call.as_ref()).await?;
         let request = append_request(message).map_err(malformed)?;
@@ -264,7 +272,7 @@ fn append_response(inner: &Inner, result: AppendResult<Types>) -> v1::RaftAppend
         format: inner.replica.format(),
         process,
         last,
-        is_watched: Arc::strong_count(&inner.watchers) > 1,
+        is_watched: inner.has_watcher(),
     }
 }
 
@@ -292,7 +300,7 @@ fn appends(
     )
 }
 
-/// Hands a stream of entries or a heartbeat to openraft.
+/// Hands a stream of entries or heartbeats to openraft.
 fn entries(
     inner: &Arc<Inner>,
     gate: Gate,
@@ -305,7 +313,7 @@ fn entries(
     let responses = inner.raft.stream_append(requests).map(move |response| {
         let result = response.map_err(stopped)?;
         if result.is_ok() {
-            node.leader_seen.store(true, Ordering::Relaxed);
+            *node.leader_seen.lock() = Some(Instant::now());
         }
         Ok(append_response(&node, result))
     });

@@ -10,6 +10,7 @@ use jiff::Timestamp;
 use leasehold_proto::time::format_millis;
 use leasehold_proto::types::ClusterId;
 use leasehold_proto::v1::ExportHeader;
+use leasehold_proto_grpc::timer::next_tick;
 use leasehold_store_formats::export::Draft;
 use leasehold_store_raft::RaftNode;
 use parking_lot::Mutex;
@@ -132,7 +133,7 @@ impl Schedule {
             } else {
                 self.state.lock().since = Instant::now();
             }
-            tokio::time::sleep(POLL).await;
+            next_tick(POLL).await;
         }
     }
 
@@ -146,7 +147,7 @@ impl Schedule {
                 .is_some_and(|now| now.dir == dir)
         };
         while is_current() {
-            tokio::time::sleep(POLL).await;
+            next_tick(POLL).await;
         }
     }
 

@@ -5,6 +5,7 @@ use std::time::Duration;
 use leasehold_model::host::{Host, HostName};
 use leasehold_model::network::Network;
 use leasehold_proto::v1;
+use leasehold_proto_grpc::timer::next_tick;
 use leasehold_store_core::lookups::answer::{self, NAME_PREFIX};
 use tokio::time::{Instant, sleep};
 
@@ -22,7 +23,7 @@ pub(super) async fn run(replica: &SharedReplica, committer: &Committer) {
     let mut checked_version = 0;
     let mut next_round = Instant::now();
     loop {
-        sleep(POLL_INTERVAL).await;
+        next_tick(POLL_INTERVAL).await;
         let version = replica
             .lock()
             .machine

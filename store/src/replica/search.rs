@@ -2,14 +2,15 @@
 
 use std::time::Duration;
 
+use leasehold_proto_grpc::timer::next_tick;
 use leasehold_store_core::machine::RecordKey;
 use tokio::task::yield_now;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 use super::{Replica, SharedReplica};
 use crate::search::Record;
 
-/// Indexing alternates between working and pausing, so it uses at most a sixth of a core.
+/// Indexing alternates between working and pausing, so it uses at most a fifth of a core.
 const WORK: Duration = Duration::from_millis(200);
 const PAUSE: Duration = Duration::from_secs(1);
 
@@ -31,7 +32,7 @@ pub(crate) async fn maintain_index(replica: SharedReplica) {
         replica.search_index.rebuild_next(&replica.machine)
     };
     loop {
-        sleep(PAUSE).await;
+        next_tick(PAUSE).await;
         let is_busy = replica.lock().search_index.take_is_busy();
         let started = Instant::now();
         while !is_busy && started.elapsed() < WORK && rebuild_next() {

@@ -2,6 +2,7 @@
 
 use std::time::{Duration, Instant};
 
+use leasehold_proto_grpc::timer::next_tick;
 use leasehold_store_core::witness::{Refusal, Witness};
 use leasehold_store_raft::{NodeRole, Pair, RaftNode};
 use tokio::sync::Mutex;
@@ -83,7 +84,7 @@ impl WitnessTask {
     async fn watch_quorum(&self) -> Pair {
         let mut since = Instant::now();
         loop {
-            tokio::time::sleep(POLL_INTERVAL).await;
+            next_tick(POLL_INTERVAL).await;
             match self.node.pair().filter(|pair| !pair.has_quorum) {
                 Some(pair) if since.elapsed() >= QUORUM_TIMEOUT => return pair,
                 Some(_) => {}
@@ -98,7 +99,7 @@ impl WitnessTask {
         let mut delay = RETRY_DELAY;
 
         loop {
-            tokio::time::sleep(POLL_INTERVAL).await;
+            next_tick(POLL_INTERVAL).await;
             let pair = self.node.pair();
             let id = pair.as_ref().map(|pair| pair.id.clone());
             if id != last_id {

@@ -34,6 +34,7 @@ use super::stream::{
 };
 use super::verify::ExpectedServer;
 use super::watch::{MutualTls, RECHECK_INTERVAL};
+use crate::timer::next_tick;
 
 /// Total timeout for connecting and the handshake.
 pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
@@ -219,7 +220,7 @@ async fn recheck_loop(
     peer: SocketAddr,
 ) {
     loop {
-        tokio::time::sleep(RECHECK_INTERVAL).await;
+        next_tick(RECHECK_INTERVAL).await;
         let Some(handle) = handle.upgrade() else {
             return;
         };

@@ -38,6 +38,7 @@ use super::stream::{
 use super::verify::certificate_info;
 use super::watch::{MutualTls, RECHECK_INTERVAL};
 use crate::identity::{Caller, PeerInfo};
+use crate::timer::next_tick;
 
 /// Capacity of the queue of connections waiting for tonic.
 const READY_QUEUE: usize = 64;
@@ -216,7 +217,7 @@ struct Acceptor {
 /// listener and all its connections are dropped.
 async fn recheck_loop(connections: Weak<OpenConnections>, security: Security) {
     loop {
-        tokio::time::sleep(RECHECK_INTERVAL).await;
+        next_tick(RECHECK_INTERVAL).await;
         let Some(connections) = connections.upgrade() else {
             return;
         };

@@ -95,35 +95,37 @@ fn read_in_task<T: Send + 'static>(
     ReceiverStream::new(receiver)
 }
 
+pub(crate) fn encode(
+    request: &AppendEntriesRequest<Types>,
+    call: v1::RaftCall,
+) -> v1::RaftAppendRequest {
+    v1::RaftAppendRequest {
+        call: Some(call),
+        ballot: Some(codec::vote_to(&request.vote)),
+        previous: request.prev_log_id.as_ref().map(codec::log_id_to),
+        entries: request.entries.iter().map(codec::entry_to).collect(),
+        commit: request.leader_commit.as_ref().map(codec::log_id_to),
+        ..Default::default()
+    }
+}
+
 /// Encodes requests. Each message carries the current disk latency, because a stream lasts as long as the leadership.
 pub(crate) fn messages(
     requests: impl Stream<Item = AppendEntriesRequest<Types>> + Send + Unpin + 'static,
     call: v1::RaftCall,
     scaler: Arc<TimeoutScaler>,
-    heartbeat: bool,
     peer_format: impl Fn() -> u32,
     in_flight: Arc<InFlight>,
 ) -> impl Stream<Item = v1::RaftAppendRequest> {
-    let requests = if heartbeat {
-        requests.boxed()
-    } else {
-        // The task starts on the first poll, so nothing is read for a node that is down.
-        async { read_in_task(requests) }.flatten_stream().boxed()
-    };
+    // The task starts on the first poll, so nothing is read for a node that is down.
+    let requests = async { read_in_task(requests) }.flatten_stream().boxed();
 
     requests.map(move |request| {
-        let mut message = v1::RaftAppendRequest {
-            call: Some(v1::RaftCall {
-                slowest_write_ms: scaler.slowest_ms(),
-                ..call.clone()
-            }),
-            ballot: Some(codec::vote_to(&request.vote)),
-            previous: request.prev_log_id.as_ref().map(codec::log_id_to),
-            entries: request.entries.iter().map(codec::entry_to).collect(),
-            commit: request.leader_commit.as_ref().map(codec::log_id_to),
-            heartbeat,
-            deflated: None,
+        let call = v1::RaftCall {
+            slowest_write_ms: scaler.slowest_ms(),
+            ..call.clone()
         };
+        let mut message = encode(&request, call);
 
         // No commit waits for entries that are committed already, and a node that keeps up gets none.
         let last = request.entries.last().map(|entry| entry.log_id);
@@ -183,7 +185,6 @@ mod tests {
             requests,
             call,
             Arc::clone(&scaler),
-            false,
             || 0,
             Arc::clone(&in_flight),
         );
@@ -227,14 +228,7 @@ mod tests {
             request()
         }));
         let scaler = Arc::new(TimeoutScaler::new(Timing::default()));
-        let mut sent = messages(
-            read,
-            v1::RaftCall::default(),
-            scaler,
-            false,
-            || 0,
-            Arc::default(),
-        );
+        let mut sent = messages(read, v1::RaftCall::default(), scaler, || 0, Arc::default());
 
         // The connection asks for a message once, and then has no room for it.
         assert!(futures::poll!(sent.next()).is_pending());

@@ -32,6 +32,7 @@ use tonic::transport::Channel;
 use super::appends::{self, InFlight, RESPONSE_TIMEOUT};
 use super::channels::{NodeChannels, Purpose, client_of};
 use super::commits::CommitNotifications;
+use super::heartbeats::HeartbeatStream;
 use super::peers::reason_of;
 use super::transfer;
 use crate::config::NodeAddress;
@@ -40,7 +41,7 @@ use crate::state::snapshot::SnapshotData;
 use crate::types::{CommittedLeaderId, Membership, Types, Vote};
 use crate::{clock, codec};
 
-/// Timeout for opening a stream.
+/// Timeout for opening a stream, and for a heartbeat.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(1);
 /// Delay after a failed append stream. It does not grow, because commits may be waiting for the node to return.
 const RETRY_DELAY: Duration = Duration::from_millis(100);
@@ -53,6 +54,7 @@ pub(crate) struct Peer {
     target: u64,
     node: NodeAddress,
     purpose: Purpose,
+    heartbeats: Option<HeartbeatStream>,
 }
 
 impl Peer {
@@ -62,6 +64,7 @@ impl Peer {
             target,
             node: node.clone(),
             purpose,
+            heartbeats: None,
         }
     }
 
@@ -84,20 +87,6 @@ impl Peer {
         }
     }
 
-    async fn with_timeout<T>(
-        &self,
-        limit: Duration,
-        call: impl Future<Output = Result<tonic::Response<T>, Status>>,
-    ) -> Result<T, Status> {
-        match tokio::time::timeout(limit, call).await {
-            Ok(response) => response.map(tonic::Response::into_inner),
-            Err(_) => Err(Status::deadline_exceeded(format!(
-                "no response within {} ms",
-                limit.as_millis()
-            ))),
-        }
-    }
-
     fn unreachable(&self, error: &Status) -> Unreachable<Types> {
         let why = reason_of(error);
         let text = format!("{}: {:?}: {why}", self.node, error.code());
@@ -115,6 +104,9 @@ impl Peer {
             .scaler
             .record_response(&self.node.name, response.write_ms);
         shared.peers.set_format(self.target, response.format);
+        if response.is_watched {
+            shared.peers.record_watcher();
+        }
         if let Some(process) = &response.process {
             shared.peers.set_process(&self.node.name, process);
         }
@@ -123,6 +115,41 @@ impl Peer {
             shared.peers.check_remembered(codec::log_id_from(last))?;
         }
         appends::decode(response)
+    }
+
+    fn stream_heartbeats(
+        &mut self,
+        input: impl Stream<Item = AppendEntriesRequest<Types>> + Send + Unpin + 'static,
+    ) -> Responses<'_> {
+        Box::pin(stream::unfold((self, input), |(peer, mut input)| async {
+            let result = peer.heartbeat(input.next().await?).await;
+            let result = result.map_err(|error| peer.unreachable(&error).into());
+            Some((result, (peer, input)))
+        }))
+    }
+
+    async fn heartbeat(
+        &mut self,
+        request: AppendEntriesRequest<Types>,
+    ) -> Result<AppendResult<Types>, Status> {
+        let peers = &self.channels.inner.peers;
+        peers.record_sent(request.vote.leader_id.term, request.prev_log_id);
+        let message = appends::encode(&request, self.call());
+
+        let stream = self.heartbeats.take();
+        let exchange = async {
+            // The other node may have closed the stream since the last heartbeat.
+            if let Some(stream) = stream
+                && let Ok(exchanged) = stream.send(message.clone()).await
+            {
+                return Ok(exchanged);
+            }
+            HeartbeatStream::open(self.client()?, message).await
+        };
+        let (response, stream) = with_timeout(OPEN_TIMEOUT, exchange).await?;
+
+        self.heartbeats = Some(stream);
+        self.read_response(response)
     }
 
     /// Resolves when `trim` gives up on this node.
@@ -156,9 +183,9 @@ impl Peer {
 
         let work = async {
             let mut client = self.client()?;
-            let response = self
-                .with_timeout(clock::real(option.soft_ttl()), client.vote(message))
-                .await?;
+            let response = with_timeout(clock::real(option.soft_ttl()), client.vote(message))
+                .await?
+                .into_inner();
             let shared = &self.channels.inner;
             shared
                 .upgrade
@@ -185,6 +212,15 @@ impl Peer {
         work.await
             .map_err(|error: Status| self.unreachable(&error).into())
     }
+}
+
+async fn with_timeout<T>(
+    limit: Duration,
+    call: impl Future<Output = Result<T, Status>>,
+) -> Result<T, Status> {
+    tokio::time::timeout(limit, call).await.map_err(|_| {
+        Status::deadline_exceeded(format!("no response within {} ms", limit.as_millis()))
+    })?
 }
 
 type Responses<'s> = BoxStream<'s, Result<AppendResult<Types>, RPCError<Types>>>;
@@ -218,9 +254,12 @@ impl RaftNetworkV2<Types> for Peer {
     where
         S: Stream<Item = AppendEntriesRequest<Types>> + OptionalSend + Unpin + 'static,
     {
+        if self.purpose == Purpose::Heartbeat {
+            return Box::pin(ready(Ok(self.stream_heartbeats(input))));
+        }
+
         let in_flight = Arc::new(InFlight::default());
         let scaler = Arc::clone(&self.channels.inner.scaler);
-        let heartbeat = self.purpose == Purpose::Heartbeat;
         let shared = Arc::clone(&self.channels.inner);
         let too_slow = shared.peers.too_slow.subscribe();
 
@@ -244,7 +283,6 @@ impl RaftNetworkV2<Types> for Peer {
             input,
             self.call(),
             scaler,
-            heartbeat,
             move || shared.peers.format_of(target),
             Arc::clone(&in_flight),
         );
@@ -256,14 +294,11 @@ impl RaftNetworkV2<Types> for Peer {
 
         Box::pin(async move {
             let opened = match self.client() {
-                Ok(mut client) => {
-                    self.with_timeout(OPEN_TIMEOUT, client.append(requests))
-                        .await
-                }
+                Ok(mut client) => with_timeout(OPEN_TIMEOUT, client.append(requests)).await,
                 Err(error) => Err(error),
             };
             let responses = match opened {
-                Ok(responses) => responses.inspect_ok(move |response| {
+                Ok(responses) => responses.into_inner().inspect_ok(move |response| {
                     is_watched.store(response.is_watched, Ordering::Relaxed)
                 }),
                 Err(error) => return Err(self.unreachable(&error).into()),
@@ -278,7 +313,7 @@ impl RaftNetworkV2<Types> for Peer {
                     let (mut responses, cancel) = state?;
                     let response = tokio::select! {
                         response = in_flight.next_response(&mut responses, RESPONSE_TIMEOUT) => response?,
-                        error = peer.until_too_slow(too_slow), if !heartbeat => Err(error),
+                        error = peer.until_too_slow(too_slow) => Err(error),
                     };
                     match response.and_then(|response| peer.read_response(response)) {
                         Ok(Ok(matched)) => Some((Ok(Ok(matched)), Some((responses, cancel)))),
@@ -400,14 +435,14 @@ impl RaftNetworkV2<Types> for Peer {
 
         let work = async {
             let mut client = self.client()?;
-            self.with_timeout(
+            with_timeout(
                 clock::real(option.soft_ttl()),
                 client.transfer_leader(message),
             )
             .await
         };
 
-        match work.await {
+        match work.await.map(tonic::Response::into_inner) {
             Ok(response) if response.refused.is_empty() => Ok(Ok(())),
             Ok(response) => {
                 Err(Unreachable::from_string(format!("{}: {}", self.node, response.refused)).into())

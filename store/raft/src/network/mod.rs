@@ -6,6 +6,7 @@ pub(crate) mod channels;
 mod client;
 mod commits;
 pub(crate) mod compression;
+mod heartbeats;
 pub(crate) mod peers;
 pub(crate) mod probe;
 pub(crate) mod roster;

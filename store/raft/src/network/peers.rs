@@ -14,6 +14,8 @@ use crate::types::LogId;
 
 /// How long an RPC error is reported as the reason why a node is unreachable.
 const ERROR_TTL: Duration = Duration::from_secs(10);
+/// How long a peer's report of a watcher is valid. Each heartbeat repeats it.
+const WATCHER_TTL: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Default)]
 pub(crate) struct Peers {
@@ -28,6 +30,8 @@ pub(crate) struct Peers {
     processes: Mutex<BTreeMap<String, ProcessInfo>>,
     /// By name: the error of the latest failed call, and when it happened.
     failures: Mutex<BTreeMap<String, (String, Instant)>>,
+    /// When a peer last reported that its leases are watched.
+    watched_at: Mutex<Option<Instant>>,
 }
 
 impl Peers {
@@ -66,6 +70,15 @@ impl Peers {
     pub(crate) fn format_of(&self, raft_id: u64) -> u32 {
         let formats = self.formats.lock();
         formats.get(&raft_id).copied().unwrap_or(0)
+    }
+
+    pub(crate) fn record_watcher(&self) {
+        *self.watched_at.lock() = Some(Instant::now());
+    }
+
+    pub(crate) fn have_watcher(&self) -> bool {
+        let watched_at = *self.watched_at.lock();
+        watched_at.is_some_and(|at| at.elapsed() < clock::real(WATCHER_TTL))
     }
 
     pub(crate) fn set_process(&self, name: &str, reported: &ProcessInfo) {

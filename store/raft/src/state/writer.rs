@@ -19,8 +19,8 @@ use crate::replicated::SideRecord;
 use crate::rocks::{DiskError, StateDb};
 use crate::stop::Stop;
 
-/// Pause between batches that are not full. After a crash, a node shows the state of its last batch until there is a
-/// leader.
+/// Pause between batches that are not full, unless a [`SideRecord`] sets it. After a crash, a node shows the state of its
+/// last batch until there is a leader.
 const PAUSE: Duration = Duration::from_secs(1);
 
 #[derive(Default)]
@@ -216,7 +216,7 @@ impl Shared {
                 self.wake.wait_while_for(
                     &mut pending,
                     |pending| !pending.closing && !self.is_urgent(pending),
-                    PAUSE,
+                    self.side.as_ref().map_or(PAUSE, |side| side.pause()),
                 );
             }
         }

@@ -9,17 +9,21 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
+use leasehold_proto_grpc::timer::next_tick;
 use leasehold_proto_grpc::tls::prefetch;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::{ChangeMembers, ServerState};
+use tokio::sync::watch;
 
 use super::reachability::{LeaderMonitor, PeerMonitor};
 use crate::inner::Inner;
 use crate::membership::commit::{commit_change, update_roster};
-use crate::metrics::{self, NodeMetrics, NodeRole};
+use crate::metrics::{self, MemberMetrics, NodeMetrics, NodeRole};
 use crate::{clock, standing};
 
+/// The interval between checks while something is happening, and otherwise.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
+const IDLE_INTERVAL: Duration = Duration::from_secs(1);
 /// Delay before retrying a leadership transfer.
 const TRANSFER_RETRY_DELAY: Duration = Duration::from_secs(2);
 /// A node seen within this time is alive.
@@ -36,9 +40,10 @@ pub(crate) async fn run(inner: Arc<Inner>) {
     let mut stale_learners = StaleLearners::default();
     let mut hung_since = None;
     let mut transferred_at: Option<Instant> = None;
+    let mut changes = inner.metrics.clone();
 
     loop {
-        tokio::time::sleep(CHECK_INTERVAL).await;
+        wait_for_check(&inner, &mut changes).await;
         if inner.channels.inner.peers.is_reverted() {
             return inner
                 .condemn("this machine was reverted to a snapshot taken while it was the leader");
@@ -61,8 +66,8 @@ pub(crate) async fn run(inner: Arc<Inner>) {
             peer_monitor = PeerMonitor::default();
             stale_learners = StaleLearners::default();
             if status.is_voter() && hung_for.is_none() {
-                let has_contact = inner.leader_seen.swap(false, Ordering::Relaxed);
-                leader_monitor.check(Instant::now(), has_contact, &inner.channels);
+                let contact = *inner.leader_seen.lock();
+                leader_monitor.check(Instant::now(), contact, &inner.channels);
                 leader_monitor.log_blocked(Instant::now(), inner.blocked_election());
                 inner
                     .leader_lost
@@ -85,6 +90,38 @@ pub(crate) async fn run(inner: Arc<Inner>) {
         let stale = stale_learners.check(Instant::now(), &status);
         settle_members(&inner, &status, stale).await;
     }
+}
+
+async fn wait_for_check(inner: &Inner, changes: &mut watch::Receiver<NodeMetrics>) {
+    if is_idle(inner) {
+        tokio::select! {
+            () = next_tick(IDLE_INTERVAL) => return,
+            Ok(()) = changes.changed() => {}
+        }
+    }
+
+    next_tick(CHECK_INTERVAL).await;
+    changes.mark_unchanged();
+}
+
+/// Whether the node has no work in progress, and has just heard from the nodes that it expects to hear from. The
+/// shortest timeout that the checks detect is longer than [`IDLE_INTERVAL`].
+fn is_idle(inner: &Inner) -> bool {
+    let status = inner.metrics.borrow();
+    let is_heard =
+        |member: &MemberMetrics| member.raft_id == inner.raft_id || is_recent(member.seen_ago);
+    let has_contact = match status.role {
+        NodeRole::Leader => status.members.iter().all(is_heard),
+        _ => inner
+            .leader_seen
+            .lock()
+            .is_some_and(|at| is_recent(Some(at.elapsed()))),
+    };
+
+    has_contact
+        && inner.log.last().map(|id| id.index) == status.applied
+        && inner.disk_speed.pending().is_zero()
+        && clock::percent() == clock::NORMAL
 }
 
 pub(crate) fn update_election(inner: &Inner, status: &NodeMetrics) {
@@ -250,7 +287,6 @@ fn has_live_voter(status: &NodeMetrics, name: &str) -> bool {
 mod tests {
     use super::*;
     use crate::config::NodeAddress;
-    use crate::metrics::MemberMetrics;
 
     #[test]
     fn only_a_learner_named_like_a_live_voter_is_stale() {

@@ -163,8 +163,8 @@ pub(crate) struct LeaderMonitor {
 
 impl LeaderMonitor {
     /// Logs the absence of a leader after a delay and then every minute, and logs its return once.
-    pub(crate) fn check(&mut self, at: Instant, has_contact: bool, channels: &NodeChannels) {
-        match self.evaluate(at, has_contact) {
+    pub(crate) fn check(&mut self, at: Instant, contact: Option<Instant>, channels: &NodeChannels) {
+        match self.evaluate(at, contact) {
             None => {}
             Some(Event::Up(duration)) => {
                 tracing::info!(
@@ -219,11 +219,11 @@ impl LeaderMonitor {
         })
     }
 
-    fn evaluate(&mut self, at: Instant, has_contact: bool) -> Option<Event> {
+    fn evaluate(&mut self, at: Instant, contact: Option<Instant>) -> Option<Event> {
         let last_seen = *self.last_seen.get_or_insert(at);
         let silent = at.saturating_duration_since(last_seen);
-        if has_contact {
-            self.last_seen = Some(at);
+        if contact > Some(last_seen) {
+            self.last_seen = contact;
             return self.logged_at.take().map(|_| Event::Up(silent));
         }
 
@@ -374,10 +374,8 @@ mod tests {
         let mut monitor = LeaderMonitor::default();
         let mut events = Vec::new();
         for second in 0..200_u64 {
-            let change = monitor.evaluate(
-                start + Duration::from_secs(second),
-                !(20..150).contains(&second),
-            );
+            let now = start + Duration::from_secs(second);
+            let change = monitor.evaluate(now, (!(20..150).contains(&second)).then_some(now));
             events.extend(change.map(|change| (second, change)));
         }
         assert!(!monitor.is_lost(start + Duration::from_secs(200)));

@@ -9,20 +9,30 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use leasehold_proto_grpc::timer::next_tick;
+
 use crate::inner::Inner;
 use crate::metrics::{self, NodeMetrics, NodeRole};
 
+/// The interval between checks while entries are applied, and otherwise.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
+const IDLE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Runs until the node stops. A snapshot may be postponed while another node is fetching one.
 pub(crate) async fn run(inner: Arc<Inner>) {
     let trigger = inner.raft.trigger();
     let mut requested = None;
     let mut logged = None;
+    let mut changes = inner.metrics.clone();
 
     // These calls fail only when Raft has stopped, which is reported elsewhere.
     loop {
-        tokio::time::sleep(CHECK_INTERVAL).await;
+        tokio::select! {
+            () = next_tick(IDLE_INTERVAL) => {}
+            Ok(()) = changes.changed() => next_tick(CHECK_INTERVAL).await,
+        }
+        changes.mark_unchanged();
+
         let status = metrics::current(&inner.raft);
         let upgraded_at = inner.channels.inner.upgrade.completed_at();
         let purgeable = inner.log.purgeable().max(upgraded_at);

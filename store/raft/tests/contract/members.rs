@@ -389,7 +389,6 @@ async fn only_listed_nodes_and_members_are_admitted() {
     );
     let append = v1::RaftAppendRequest {
         call: Some(call(target, "d")),
-        heartbeat: true,
         ..Default::default()
     };
     let mut responses = client

@@ -9,11 +9,12 @@ use leasehold_proto::types::FrontendId;
 use leasehold_proto::v1;
 use leasehold_proto_grpc::identity::{Identity, Role};
 use leasehold_proto_grpc::members;
+use leasehold_proto_grpc::timer::next_tick;
 use leasehold_proto_grpc::tls::{
     CertificateDer, CertificateInfo, Material, certificate_info, root_subject, with_keys_of,
 };
 use prost::Message;
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 use tonic::Status;
 
 use super::{CredentialsService, invalid, save, unix_secs};
@@ -56,7 +57,7 @@ impl CredentialsService {
                 );
             }
             last_error = error;
-            sleep(INTERVAL).await;
+            next_tick(INTERVAL).await;
         }
     }
 
@@ -82,7 +83,7 @@ impl CredentialsService {
                 // The next round tries again.
                 timeout(MERGE_TIMEOUT, self.tell_leader()).await.ok();
             }
-            sleep(INTERVAL).await;
+            next_tick(INTERVAL).await;
         }
     }
 

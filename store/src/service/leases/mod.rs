@@ -17,12 +17,13 @@ use leasehold_proto::v1::{self, LeasePiece};
 use leasehold_proto_grpc::feed::CHUNK_INTERVAL;
 use leasehold_proto_grpc::identity::{Role, require_role};
 use leasehold_proto_grpc::services::leases_server::Leases;
+use leasehold_proto_grpc::timer::next_tick;
 use leasehold_store_core::machine::HeldChange;
 use leasehold_store_raft::RaftNode;
 use parking_lot::Mutex;
 use tokio::sync::{Semaphore, mpsc};
 use tokio::task::spawn_blocking;
-use tokio::time::{Instant, sleep, timeout, timeout_at};
+use tokio::time::{Instant, timeout, timeout_at};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status};
 
@@ -73,7 +74,7 @@ impl LeasesService {
     /// Keeps the index current once it is built, to avoid rebuilding it.
     pub(crate) async fn follow(self) {
         loop {
-            sleep(FOLLOW_INTERVAL).await;
+            next_tick(FOLLOW_INTERVAL).await;
             if self.index.try_lock().is_some_and(|index| index.is_built()) {
                 self.with_index(|_| ()).await.ok();
             }

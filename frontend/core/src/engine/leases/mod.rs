@@ -51,7 +51,8 @@ pub(super) use effects::ReplyEffects;
 pub(crate) use handover::HandoverState;
 pub use invariants::{Violation, Violations};
 pub use journal::{
-    JOURNAL_LEN_MAX, JournalFiles, JournalWrite, WorkingSetWrite, decode_network, encode_network,
+    JOURNAL_LEN_MAX, JournalFiles, JournalWrite, POSITION_BLOCK_LEN, WorkingSetWrite,
+    decode_network, encode_network,
 };
 pub(super) use limits::crowded_links;
 pub use limits::{ClientAtLimit, CrowdedLink};

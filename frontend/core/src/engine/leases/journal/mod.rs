@@ -12,7 +12,7 @@ mod saved;
 mod working_set;
 
 pub(super) use records::Unreported;
-pub use saved::{decode_network, encode_network};
+pub use saved::{POSITION_BLOCK_LEN, decode_network, encode_network};
 pub use working_set::WorkingSetWrite;
 pub(super) use working_set::{RangeUse, WorkingRanges};
 
