@@ -8,6 +8,7 @@ use leasehold_proto::histogram::Histogram;
 use leasehold_proto::types::FrontendId;
 use leasehold_proto::v1::{self, Warning, WarningCode};
 use leasehold_proto_grpc::process::{CertificateHealth, process_info};
+use leasehold_proto_grpc::timer::next_tick;
 use leasehold_proto_grpc::tls::Security;
 use leasehold_store_core::machine::{Counters, NameCounts, PoolView};
 use leasehold_store_raft::rocks::Space;
@@ -163,7 +164,7 @@ impl HealthSampler {
             if let Ok(health) = tokio::task::spawn_blocking(move || sampler.sample()).await {
                 sender.send_replace(health);
             }
-            tokio::time::sleep(SAMPLE_INTERVAL).await;
+            next_tick(SAMPLE_INTERVAL).await;
         }
     }
 

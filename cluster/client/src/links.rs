@@ -9,17 +9,26 @@ use crate::model::Link;
 use crate::network::fetch_version;
 use crate::{AdminError, StoreAccess};
 
-/// All links, by name.
+/// The link with this name, or else all links, by name.
 pub async fn fetch(
     access: &StoreAccess,
     stale: bool,
+    name: Option<&str>,
 ) -> Result<BTreeMap<String, Link>, AdminError> {
-    let network = match fetch_version(access, 0, stale).await {
+    let mut network = match fetch_version(access, 0, stale).await {
         Err(AdminError::NotFound { .. }) => v1::Network::default(),
         network => network?,
     };
+    network
+        .links
+        .retain(|link| name.is_none_or(|name| link.name.eq_ignore_ascii_case(name)));
 
-    let cluster = Snapshot::fetch(access, stale).await?;
+    let pools = v1::ListPoolsRequest {
+        stale,
+        link: name.unwrap_or_default().to_owned(),
+        ..Default::default()
+    };
+    let cluster = Snapshot::fetch_with(access, pools).await?;
     Ok(Link::all(
         &network,
         &cluster.status,

@@ -61,7 +61,7 @@ impl Snapshot {
         access: &StoreAccess,
         cursor: EventCursor,
     ) -> Result<Self, AdminError> {
-        let cluster = health::Snapshot::fetch(access, false).await?;
+        let cluster = health::Snapshot::fetch_with(access, v1::ListPoolsRequest::default()).await?;
         let findings = health::assess(&cluster);
         let health::Snapshot {
             status,

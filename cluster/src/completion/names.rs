@@ -76,8 +76,14 @@ async fn fetch(kind: NameKind, access: &StoreAccess) -> Result<BTreeSet<String>,
             .map(|pair| pair.name)
             .collect(),
         NameKind::Pool => {
-            let response = access
-                .call(async |mut store| store.list_pools(v1::ListPoolsRequest { stale }).await);
+            let response = access.call(async |mut store| {
+                store
+                    .list_pools(v1::ListPoolsRequest {
+                        stale,
+                        ..Default::default()
+                    })
+                    .await
+            });
             let parts: Vec<String> = response
                 .await?
                 .pools

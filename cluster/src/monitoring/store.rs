@@ -415,12 +415,12 @@ fn cluster(out: &mut MetricSet, cluster: &ClusterMetrics) {
         let states = pool
             .leases
             .iter()
-            .filter(|(state, _)| *state != LeaseState::FreeBackup);
+            .filter(|(state, count)| *count > 0 || *state == LeaseState::Active);
         states.map(move |(state, count)| ([name, state.name()], *count))
     });
     out.gauges(
         "pool_leases",
-        "Lease records, by state",
+        "Lease records, by state. Only `ACTIVE` is listed if it has none",
         ["pool", "state"],
         leases,
     );

@@ -251,8 +251,8 @@ async fn leases_ranges_frontends_and_nodes_are_shown() {
     );
 
     let request = v1::ListRangesRequest {
-        stale: false,
         pool: "pool".into(),
+        ..Default::default()
     };
     let ranges = admin
         .list_ranges(request)
@@ -268,7 +268,7 @@ async fn leases_ranges_frontends_and_nodes_are_shown() {
     assert_eq!(ranges[0].first, address_bytes("2001:db8::"));
     assert_eq!(ranges[0].last, address_bytes("2001:db8::ff"));
     let pools = admin
-        .list_pools(v1::ListPoolsRequest { stale: false })
+        .list_pools(v1::ListPoolsRequest::default())
         .await
         .unwrap()
         .into_inner()
@@ -281,8 +281,8 @@ async fn leases_ranges_frontends_and_nodes_are_shown() {
     assert_eq!((pool.name.as_str(), counts), ("pool", [4096, 512, 0, 3584]));
     assert_eq!(pool.leases.iter().map(|l| l.count).sum::<u64>(), 201);
     let request = v1::ListRangesRequest {
-        stale: false,
         pool: "none".into(),
+        ..Default::default()
     };
     assert_eq!(
         admin.list_ranges(request).await.unwrap_err().code(),

@@ -167,8 +167,8 @@ async fn sharded_pool_is_listed_by_its_configured_name() {
     }
     let mut admin = cluster.admin_at(&cluster.leader().await);
     let request = |pool: &str| v1::ListRangesRequest {
-        stale: false,
         pool: pool.into(),
+        ..Default::default()
     };
     let ranges = admin
         .list_ranges(request("pool"))

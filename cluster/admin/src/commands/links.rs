@@ -11,7 +11,8 @@ use leasehold_common::table::{dash_if_empty, table};
 use crate::options::GlobalOptions;
 
 pub(super) async fn run(global: &GlobalOptions, access: &StoreAccess) -> Result<String, Failure> {
-    let mut links = Vec::from_iter(fetch(access, global.stale).await?.into_values());
+    let links = fetch(access, global.stale, global.selection.name()).await?;
+    let mut links = Vec::from_iter(links.into_values());
     links.sort_by_cached_key(|link| natural_key(&link.name));
     global.render_rows(links, |links| global.layout(&rows(links), usize::MAX))
 }

@@ -153,7 +153,7 @@ pub(crate) enum Action {
     ///
     /// `reserve`: how many new leases each frontend could assign without the store. This is not counted for
     /// pools larger than 65,536; use `leasehold frontend-status` for those.
-    Pools,
+    Pools(pools::PoolFilter),
     /// List links with their usage and state.
     ///
     /// `usage` is that of the link's fullest pool. Pools with the same delegated length and classes count as one.
@@ -279,7 +279,7 @@ impl Action {
             Self::Leases { action: None, .. }
             | Self::Registrations(_)
             | Self::Ranges { .. }
-            | Self::Pools
+            | Self::Pools(_)
             | Self::Links
             | Self::Samples { .. }
             | Self::Frontends(FrontendsCommand { action: None, .. })
@@ -365,7 +365,7 @@ pub(crate) async fn execute(
         Action::Frontends(command) | Action::Frontend(command) => {
             frontends::run(global, access, command).await
         }
-        Action::Pools => pools::run(global, access).await,
+        Action::Pools(filter) => pools::run(global, access, filter).await,
         Action::Conflicts { after } => conflicts::run(global, access, *after).await,
         Action::Events { after } => events::run(global, access, *after).await,
         Action::Reconfigure(arguments) => reconfigure::run(global, access, arguments).await,

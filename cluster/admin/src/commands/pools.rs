@@ -17,12 +17,34 @@ use crate::view::{lease_counts, time_until};
 
 pub(crate) const BRIEF_COLUMNS: usize = 6;
 
-pub(super) async fn run(global: &GlobalOptions, access: &StoreAccess) -> Result<String, Failure> {
+#[derive(Debug, Clone, clap::Args)]
+pub struct PoolFilter {
+    /// Show only the pools of this link.
+    #[arg(long)]
+    link: Option<String>,
+    /// Show only this many pools, those with the highest usage.
+    #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u32).range(1..))]
+    fullest: Option<u32>,
+    /// Show only the pools of links that have closed space, or may have under a fifth left for new clients.
+    #[arg(long)]
+    short_of_space: bool,
+}
+
+pub(super) async fn run(
+    global: &GlobalOptions,
+    access: &StoreAccess,
+    filter: &PoolFilter,
+) -> Result<String, Failure> {
     let request = v1::ListPoolsRequest {
         stale: global.stale,
+        name: global.selection.name().unwrap_or_default().to_owned(),
+        link: filter.link.clone().unwrap_or_default(),
+        fullest: filter.fullest.unwrap_or_default(),
+        short_of_space: filter.short_of_space,
+        ..Default::default()
     };
     let mut response = access
-        .call(async |mut store| store.list_pools(request).await)
+        .call(async |mut store| store.list_pools(request.clone()).await)
         .await?;
     if let Some(name) = global.selection.name() {
         response.pools = Vec::from_iter(pool_named(&response.pools, name));

@@ -1,6 +1,7 @@
 //! `leasehold ranges`: lists ranges and the frontends that own them.
 
 use leasehold_client::StoreAccess;
+use leasehold_client::selectors::parse_lease;
 use leasehold_client::view::address;
 use leasehold_common::exit::Failure;
 use leasehold_common::table::{dash_if_empty, table, text};
@@ -13,9 +14,19 @@ pub(super) async fn run(
     access: &StoreAccess,
     pool: Option<&str>,
 ) -> Result<String, Failure> {
+    let first = global
+        .selection
+        .name()
+        .map(parse_lease)
+        .transpose()
+        .map_err(Failure::usage)?;
     let request = v1::ListRangesRequest {
         stale: global.stale,
         pool: pool.unwrap_or_default().to_owned(),
+        first: first
+            .map(|first| first.octets().to_vec())
+            .unwrap_or_default(),
+        ..Default::default()
     };
     let response = access
         .call(async |mut store| store.list_ranges(request.clone()).await)

@@ -75,7 +75,7 @@ pub(super) async fn run(
     access: &StoreAccess,
     arguments: &ReplaceArguments,
 ) -> Result<String, Failure> {
-    let cluster = Snapshot::fetch(access, false)
+    let cluster = Snapshot::fetch_with(access, v1::ListPoolsRequest::default())
         .await
         .map_err(with_quorum_advice)?;
     let machine =

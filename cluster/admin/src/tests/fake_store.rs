@@ -367,6 +367,7 @@ impl Admin for Node {
         Ok(Response::new(v1::ListPoolsAnswer {
             pools: vec![pool],
             cluster_time_ms: 1_000,
+            ..Default::default()
         }))
     }
 

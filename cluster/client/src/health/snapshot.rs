@@ -18,7 +18,21 @@ pub struct Snapshot {
 }
 
 impl Snapshot {
+    /// Fetches only the pools that can lead to a finding.
     pub async fn fetch(access: &StoreAccess, stale: bool) -> Result<Self, AdminError> {
+        let pools = v1::ListPoolsRequest {
+            stale,
+            short_of_space: true,
+            ..Default::default()
+        };
+        Self::fetch_with(access, pools).await
+    }
+
+    pub async fn fetch_with(
+        access: &StoreAccess,
+        pools: v1::ListPoolsRequest,
+    ) -> Result<Self, AdminError> {
+        let stale = pools.stale;
         let status = access
             .call(async |mut store| store.status(v1::StatusRequest { stale }).await)
             .await?;
@@ -40,9 +54,9 @@ impl Snapshot {
             .await?
             .frontends;
 
-        let request = v1::ListPoolsRequest { stale };
+        let request = v1::ListPoolsRequest { stale, ..pools };
         let pools = access
-            .call(async |mut store| store.list_pools(request).await)
+            .call(async |mut store| store.list_pools(request.clone()).await)
             .await?
             .pools;
 

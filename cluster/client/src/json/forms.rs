@@ -9,6 +9,7 @@ pub(super) const ADDRESS: &[&str] = &[
     "LeaseSelection.address",
     "LeaseSelection.link_address",
     "ListNamesRequest.address",
+    "ListRangesRequest.first",
     "NameRow.address",
     "RangeInfo.first",
     "RangeInfo.last",

@@ -28,7 +28,7 @@ pub(super) async fn check(
 
     let request = v1::ListPoolsRequest::default();
     let pools = access
-        .call(async |mut store| store.list_pools(request).await)
+        .call(async |mut store| store.list_pools(request.clone()).await)
         .await?
         .pools;
 

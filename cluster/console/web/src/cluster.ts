@@ -150,7 +150,8 @@ export interface Cluster {
   networkVersion?: number;
   nodes: StoreNode[];
   frontends: Frontend[];
-  pools: Pool[];
+  /** As of `networkVersion`. Pages that show usage read it with `usePools`. */
+  pools: Pick<Pool, "name" | "link" | "relationship">[];
   /** Newest first. */
   events: ClusterEvent[];
   /** Chart samples, with rates by frontend. */

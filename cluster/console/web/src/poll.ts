@@ -33,7 +33,7 @@ async function fetchCluster(last?: Cluster, failure?: string): Promise<Cluster> 
     known ?? get<Network>("network", {}, signal).catch(withheld),
     getAll<StoreNode>("nodes", {}, signal),
     getAll<FrontendInfo>("frontends", { latest: true }, signal),
-    getAll<Pool>("pools", {}, signal),
+    (version === old?.networkVersion && old.pools) || getAll<Pool>("pools", {}, signal),
     getAll<ClusterEvent>("events", { after: old?.events[0]?.number }, signal).catch(withheld),
   ]);
   const frontends = sessions

@@ -32,7 +32,13 @@ struct PageQuery {
 impl Rpc {
     /// A route that lists the response's first field. The `key` fields identify an item and, if the RPC has pages,
     /// must agree with their order.
-    pub(super) fn list(self, key: &'static [&'static str]) -> Route {
+    pub(super) fn list(mut self, key: &'static [&'static str]) -> Route {
+        if is_paged_by_name(&self.method) {
+            self = self
+                .fixed("from_name", Value::Null)
+                .fixed("limit", Value::Null);
+        }
+
         let mut members = members(&self.method);
         members[0].name = "items".to_owned();
 
@@ -48,6 +54,11 @@ impl Rpc {
         ));
         route.query::<PageQuery>()
     }
+}
+
+/// Whether the RPC can start at a name, which is the first part of the key.
+fn is_paged_by_name(method: &MethodDescriptor) -> bool {
+    method.input().get_field_by_name("from_name").is_some()
 }
 
 /// The response's fields, without those that the cursor replaces.
@@ -86,6 +97,14 @@ async fn page(
             request.set_field(&after, value.clone());
         }
         last = position;
+    }
+
+    if is_paged_by_name(&method) {
+        let name = last.first().cloned().unwrap_or_default();
+        request.set_field_by_name("from_name", Proto::String(name));
+        // The additional item shows whether there is another page.
+        let limit = u32::try_from(limit + 1).unwrap_or(u32::MAX);
+        request.set_field_by_name("limit", Proto::U32(limit));
     }
 
     let (mut response, _) = grpc::send(&call.access, &method, &request).await?;

@@ -26,9 +26,13 @@ pub(crate) fn routes() -> Vec<Route> {
 
 fn lists() -> Vec<Route> {
     vec![
-        rpc("GET /v1/pools", "Admin/ListPools").list(&["name", "id"]),
+        rpc("GET /v1/pools", "Admin/ListPools")
+            .fixed("name", Value::Null)
+            .list(&["name", "id"]),
         rpc("GET /v1/samples", "Admin/ListSamples").list(&["unix_ms"]),
-        rpc("GET /v1/ranges", "Admin/ListRanges").list(&["pool", "first", "last", "epoch"]),
+        rpc("GET /v1/ranges", "Admin/ListRanges")
+            .fixed("first", Value::Null)
+            .list(&["pool", "first", "last", "epoch"]),
         rpc("GET /v1/network/versions", "Admin/ListNetworkVersions").list(&["version"]),
         rpc("GET /v1/events", "Admin/ListEvents").list(&["number"]),
         rpc("GET /v1/conflicts", "Admin/ListConflicts").list(&["number"]),

@@ -42,10 +42,12 @@ fn missing(call: &Call, what: &str) -> Problem {
 async fn pool(call: Call) -> Result<Json<Value>, Problem> {
     let request = v1::ListPoolsRequest {
         stale: call.query::<Stale>()?.stale,
+        name: call.path().to_owned(),
+        ..Default::default()
     };
     let response = call
         .access
-        .call(async |mut store| store.list_pools(request).await)
+        .call(async |mut store| store.list_pools(request.clone()).await)
         .await?;
 
     let pool = pool_named(&response.pools, call.path()).ok_or_else(|| missing(&call, "pool"))?;

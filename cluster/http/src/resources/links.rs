@@ -113,7 +113,7 @@ async fn list(call: Call) -> Result<Json<Page<Link>>, Problem> {
         None => String::new(),
     };
 
-    let mut links = links::fetch(&call.access, query.stale)
+    let mut links = links::fetch(&call.access, query.stale, None)
         .await?
         .split_off(&first)
         .into_values();
@@ -125,7 +125,8 @@ async fn list(call: Call) -> Result<Json<Page<Link>>, Problem> {
 }
 
 async fn status(call: Call) -> Result<Json<Link>, Problem> {
-    let mut links = links::fetch(&call.access, call.query::<Stale>()?.stale).await?;
+    let stale = call.query::<Stale>()?.stale;
+    let mut links = links::fetch(&call.access, stale, Some(call.path())).await?;
     links
         .remove(&call.path().to_lowercase())
         .map(Json)

@@ -80,9 +80,12 @@ impl ClusterScan {
                 .map(|response| response.frontends)
                 .unwrap_or_default();
 
-            let request = v1::ListPoolsRequest { stale: true };
+            let request = v1::ListPoolsRequest {
+                stale: true,
+                ..Default::default()
+            };
             let pools = leader
-                .call(async |mut store| store.list_pools(request).await)
+                .call(async |mut store| store.list_pools(request.clone()).await)
                 .await;
             scan.pools = pools.map_err(|error| why(&error));
         }

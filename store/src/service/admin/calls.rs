@@ -110,9 +110,7 @@ impl Admin for AdminService {
         let _records = self
             .prepare_record_read(&request, request.get_ref().stale)
             .await?;
-        self.ranges(&request.get_ref().pool)
-            .await
-            .map(Response::new)
+        self.ranges(request.get_ref()).await.map(Response::new)
     }
 
     async fn list_store_nodes(
@@ -276,7 +274,9 @@ impl Admin for AdminService {
         let _records = self
             .prepare_record_read(&request, request.get_ref().stale)
             .await?;
-        Ok(Response::new(pools::pools(&self.replica).await))
+        Ok(Response::new(
+            pools::pools(&self.replica, request.get_ref()).await,
+        ))
     }
 
     async fn reconfigure(

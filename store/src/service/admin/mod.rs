@@ -28,6 +28,7 @@ mod names;
 mod network;
 mod overrides;
 mod pages;
+mod pool_selection;
 pub(crate) mod pools;
 mod port_hosts;
 mod processes;

@@ -1,12 +1,15 @@
 //! Turns the machine's views of pools into the messages of `admin.proto`.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
+use leasehold_model::pool::Pool;
 use leasehold_proto::lease::LeaseState;
 use leasehold_proto::types::{Epoch, PoolId};
 use leasehold_proto::v1;
 use leasehold_store_core::machine::{Machine, PoolShare, PoolView};
 
+use super::pool_selection::{self, Page, Usage};
 use crate::clock;
 use crate::replica::{Replica, SharedReplica};
 
@@ -41,31 +44,77 @@ impl Pages {
     }
 }
 
-/// All pool generations, sorted by name and ID, with the latest count of slots set aside.
-pub(super) async fn pools(replica: &SharedReplica) -> v1::ListPoolsAnswer {
+/// The requested pool generations, sorted by name and ID, with the latest count of slots set aside.
+pub(super) async fn pools(
+    replica: &SharedReplica,
+    request: &v1::ListPoolsRequest,
+) -> v1::ListPoolsAnswer {
+    let down = down_sessions(&replica.lock());
+    let mut selected = pool_selection::matching(replica, &request.name, &request.link);
+    let mut total_in_use = 0;
+    if request.short_of_space || request.fullest > 0 {
+        let usage = usage_of(replica, &selected, !down.is_empty()).await;
+        if request.short_of_space {
+            pool_selection::keep_short_of_space(&mut selected, &usage);
+        }
+        if request.fullest > 0 {
+            pool_selection::keep_fullest(&mut selected, &usage, request.fullest as usize);
+            total_in_use = usage.values().map(|usage| usage.in_use).sum();
+        }
+    }
+
     let mut pools = Vec::new();
-    let mut pages = Pages::new();
-    while !pages.is_finished() {
+    let mut page = Page::new(&request.from_name, request.limit);
+    for chunk in selected.chunks(POOLS_PER_LOCK) {
         tokio::task::yield_now().await;
 
         let replica = replica.lock();
-        let down = down_sessions(&replica);
-        for view in pages.read(&replica.machine) {
-            let set_aside = replica.full_pools.set_aside(view.id);
-            pools.push(v1::PoolInfo {
-                withheld: withheld(&replica, view.id, &down),
-                set_aside: set_aside.try_into().unwrap_or(u64::MAX),
-                ..info(&replica, &view, true)
-            });
+        for pool in chunk {
+            if page.includes(pool)
+                && let Some(view) = replica.machine.view_of_pool(pool.id)
+            {
+                page.add(pool, 1);
+                pools.push(listed(&replica, &view, Some(&down)));
+            }
         }
     }
-    pools.sort_by(|a, b| (&a.name, a.id).cmp(&(&b.name, b.id)));
 
     let replica = replica.lock();
     add_groups(&replica.machine, &mut pools);
     v1::ListPoolsAnswer {
         pools,
         cluster_time_ms: replica.time().as_millis(),
+        total_in_use: u64::try_from(total_in_use).unwrap_or(u64::MAX),
+    }
+}
+
+async fn usage_of(
+    replica: &SharedReplica,
+    pools: &[Arc<Pool>],
+    is_frontend_down: bool,
+) -> BTreeMap<PoolId, Usage> {
+    let mut usage = Vec::with_capacity(pools.len());
+    for chunk in pools.chunks(POOLS_PER_LOCK) {
+        tokio::task::yield_now().await;
+
+        let replica = replica.lock();
+        let views = chunk
+            .iter()
+            .filter_map(|pool| replica.machine.view_of_pool(pool.id));
+        usage.extend(views.map(|view| (view.id, Usage::of(&replica, &view, is_frontend_down))));
+    }
+    BTreeMap::from_iter(usage)
+}
+
+/// A pool with its slots set aside. Given the sessions that are down, it also has its shares and its withheld space.
+fn listed(replica: &Replica, view: &PoolView, down: Option<&BTreeSet<Epoch>>) -> v1::PoolInfo {
+    let set_aside = replica.full_pools.set_aside(view.id);
+    v1::PoolInfo {
+        withheld: down
+            .map(|down| withheld(replica, view.id, down))
+            .unwrap_or_default(),
+        set_aside: set_aside.try_into().unwrap_or(u64::MAX),
+        ..info(replica, view, down.is_some())
     }
 }
 
@@ -85,29 +134,15 @@ pub(super) fn committed(replica: &Replica) -> Vec<v1::PoolInfo> {
 pub(crate) fn for_metrics(replica: &Replica, views: &[PoolView]) -> Vec<v1::PoolInfo> {
     let down = down_sessions(replica);
     let pools = views.iter().map(|view| {
-        let set_aside = replica.full_pools.set_aside(view.id);
-        let leases: u128 = view
-            .leases
-            .iter()
-            .map(|(_, count)| u128::from(*count))
-            .sum();
-        let at_risk = view.closed + if down.is_empty() { 0 } else { view.granted };
-        let is_tight = at_risk > 0 && at_risk + leases + set_aside > view.slots / 5 * 4;
-        v1::PoolInfo {
-            withheld: if is_tight {
-                withheld(replica, view.id, &down)
-            } else {
-                Vec::new()
-            },
-            set_aside: set_aside.try_into().unwrap_or(u64::MAX),
-            ..info(replica, view, is_tight)
-        }
+        let is_at_risk = view.closed > 0 || !down.is_empty();
+        let is_tight = is_at_risk && Usage::of(replica, view, !down.is_empty()).is_tight;
+        listed(replica, view, is_tight.then_some(&down))
     });
     pools.collect()
 }
 
 pub(crate) fn add_groups(machine: &Machine, pools: &mut [v1::PoolInfo]) {
-    let groups = machine.pool_groups();
+    let groups = machine.pool_groups(pools.iter().map(|pool| PoolId(pool.id)));
     for pool in pools {
         if let Some(group) = groups.get(&PoolId(pool.id)) {
             (*group).clone_into(&mut pool.group);

@@ -237,17 +237,12 @@ pub(super) fn matches_pool(name: &str, wanted: &str) -> bool {
 
 /// Whether any pool generation matches the name, including retired ones that have not been deleted yet.
 pub(super) fn has_pool(machine: &Machine, wanted: &str) -> bool {
-    machine.pool_names().any(|name| matches_pool(name, wanted))
+    machine.pools().any(|pool| matches_pool(&pool.name, wanted))
 }
 
-/// Returns `None` if the range's pool does not match `wanted` or has been deleted. An empty `wanted` matches all
-/// pools.
-pub(super) fn range(replica: &Replica, range: &RangeView, wanted: &str) -> Option<v1::RangeInfo> {
+/// Returns `None` if the range's pool has been deleted.
+pub(super) fn range(replica: &Replica, range: &RangeView) -> Option<v1::RangeInfo> {
     let pool = replica.machine.pool(range.range.pool)?;
-    if !wanted.is_empty() && !matches_pool(&pool.name, wanted) {
-        return None;
-    }
-
     let (first, last) = pool.geometry.slots_of(range.range.index)?;
     let bytes = |slot| pool.geometry.prefix_at(slot).bits().to_be_bytes().to_vec();
     let (epoch, frontend) = match &range.owner {

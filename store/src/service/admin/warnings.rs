@@ -279,12 +279,13 @@ fn unserved_links(replica: &Replica) -> Vec<String> {
 /// Pools that are full or nearly full, unless others stand in for them.
 fn full_pools(replica: &Replica) -> Vec<Warning> {
     let fills = || replica.full_pools.fills(&replica.machine);
-    // Grouping thousands of pools takes much longer than this.
-    if !fills().any(|pool| pool.reaches(NEARLY_FULL_PERCENT)) {
+    let tight = fills().filter(|pool| pool.reaches(NEARLY_FULL_PERCENT));
+    let groups = replica.machine.pool_groups(tight.map(|pool| pool.id));
+    if groups.is_empty() {
         return Vec::new();
     }
 
-    let groups = replica.machine.pool_groups();
+    let fills = || fills().filter(|pool| groups.contains_key(&pool.id));
     let with_room: BTreeSet<_> = fills()
         .filter(|pool| !pool.reaches(NEARLY_FULL_PERCENT))
         .map(|pool| groups.get(&pool.id))

@@ -4,6 +4,7 @@ mod clients;
 mod edits;
 mod model;
 mod network;
+mod pools;
 mod proxies;
 mod resources;
 mod routes;

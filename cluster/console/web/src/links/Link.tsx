@@ -1,20 +1,20 @@
 import { useState } from "react";
 import { get, useLoad } from "../api";
-import { UsageChart } from "../charts/UsageChart";
+import { LinkUsageChart } from "../charts/UsageChart";
 import { LeaseList } from "../clients/Leases";
 import { useCluster } from "../cluster";
 import { Problem } from "../components/Problem";
 import { Facts, Table } from "../components/Table";
 import { AddHost, HostList } from "../hosts/Hosts";
 import { PoolRow } from "../pools/Pools";
-import { mergePools } from "../pools/usage";
+import { usePools } from "../pools/usePools";
 import { href, leasesHref } from "../route";
 import { EditLink, linkPath, type WrittenLink } from "./forms";
 import { optionRows } from "./options";
 import { LinkState, type LinkStatus, POLL_INTERVAL_MS, poolText } from "./state";
 
 export function Link({ name }: { name: string }) {
-  const { pools: all, status, network } = useCluster();
+  const { status, network } = useCluster();
   const path = linkPath(name);
   const { data: link, error } = useLoad(
     (signal) => get<LinkStatus>(`${path}/status`, {}, signal),
@@ -26,7 +26,7 @@ export function Link({ name }: { name: string }) {
   const [[hostsRound, leasesRound], setRounds] = useState<[number, number]>([0, 0]);
   const reloadHosts = () => setRounds(([hosts, leases]) => [hosts + 1, leases]);
   const reloadLeases = () => setRounds(([hosts, leases]) => [hosts, leases + 1]);
-  const pools = mergePools(all.filter((pool) => pool.link === name));
+  const { pools = [] } = usePools(name);
   const configured = network.pool?.filter((pool) => pool.link === name) ?? [];
   const options = [
     ...optionRows({ "the network": network.options, "this link": written?.options }),
@@ -70,7 +70,7 @@ export function Link({ name }: { name: string }) {
                 <p className="quiet">No options.</p>
               )}
             </section>
-            <UsageChart link={name} />
+            <LinkUsageChart link={name} pools={pools} />
           </div>
           <div className="row spread">
             <h2>Host reservations</h2>

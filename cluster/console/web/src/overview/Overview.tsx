@@ -1,12 +1,13 @@
 import { useEffect } from "react";
 import { TrafficCharts } from "../charts/TrafficCharts";
-import { UsageChart } from "../charts/UsageChart";
+import { TotalUsageChart } from "../charts/UsageChart";
 import { activeIn, useCluster } from "../cluster";
 import { Facts } from "../components/Table";
 import { EventList } from "../Events";
 import { count, rate } from "../format";
 import { PoolRow } from "../pools/Pools";
-import { fullestFirst, mergePools } from "../pools/usage";
+import { fullestFirst } from "../pools/usage";
+import { useFullestPools } from "../pools/usePools";
 import { href } from "../route";
 import { Health } from "./Health";
 import { DnsUpdates, Hooks, Lookups } from "./Integrations";
@@ -16,7 +17,8 @@ const POOLS_SHOWN = 6;
 const EVENTS_SHOWN = 8;
 
 export function Overview({ section }: { section: string }) {
-  const { status, network, problem, frontends, nodes, pools, events } = useCluster();
+  const { status, network, problem, frontends, nodes, events } = useCluster();
+  const { pools, totalInUse } = useFullestPools(POOLS_SHOWN);
   const rates = frontends.flatMap(({ rates }) => rates?.answers ?? []);
   const of = (good: unknown[], all: unknown[]) => (problem ? "?" : `${good.length} of ${all.length}`);
   const [frontendsUp, nodesUp] = [frontends.filter(({ is_heard }) => is_heard), nodes.filter((node) => node.reachable)];
@@ -43,7 +45,7 @@ export function Overview({ section }: { section: string }) {
       <div className="halves">
         <section className="card" aria-labelledby="fullest">
           <h2 id="fullest">Fullest pools</h2>
-          {fullestFirst(mergePools(pools))
+          {fullestFirst(pools)
             .slice(0, POOLS_SHOWN)
             .map((pool) => (
               <a key={`${pool.name} ${pool.retired}`} className="pool" href={href("pools", pool.name)}>
@@ -59,7 +61,7 @@ export function Overview({ section }: { section: string }) {
         </section>
       </div>
       <div className="halves">
-        <UsageChart />
+        <TotalUsageChart inUse={totalInUse} />
         {status.hooks.length > 0 && <Hooks />}
         {status.lookups.length > 0 && <Lookups />}
         {!!network.zone?.length && <DnsUpdates />}

@@ -1,13 +1,16 @@
 import { useState } from "react";
-import { activeIn, useCluster } from "../cluster";
+import { activeIn } from "../cluster";
+import { Problem } from "../components/Problem";
 import { Facts, useShowMore } from "../components/Table";
 import { count, duration, isTime, msUntil, naturally } from "../format";
 import { href, leasesHref } from "../route";
 import { Ranges } from "./Ranges";
-import { fullestFirst, inUse, type MergedPool, mergePools, NEARLY_FULL, usage } from "./usage";
+import { fullestFirst, inUse, type MergedPool, NEARLY_FULL, usage } from "./usage";
+import { usePools } from "./usePools";
 
 export function Pools({ opened }: { opened: string }) {
-  const pools = mergePools(useCluster().pools).sort((a, b) => naturally(a.name, b.name));
+  const { pools: loaded, error } = usePools();
+  const pools = loaded?.toSorted((a, b) => naturally(a.name, b.name)) ?? [];
   const [filter, setFilter] = useState(opened);
   const [sortByUsage, setSortByUsage] = useState(false);
   const wanted = filter.trim().toLowerCase();
@@ -36,7 +39,8 @@ export function Pools({ opened }: { opened: string }) {
           </li>
         </ul>
       </div>
-      {shown.length === 0 && <p className="quiet">No pools found.</p>}
+      <Problem>{error}</Problem>
+      {loaded && shown.length === 0 && <p className="quiet">No pools found.</p>}
       {shown.map((pool) => (
         <PoolCard key={`${pool.name} ${pool.retired}`} pool={pool} defaultOpen={pool.name === opened} />
       ))}

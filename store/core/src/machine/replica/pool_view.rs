@@ -13,11 +13,13 @@ use crate::machine::rules::ranges::on_hold::{grants_during_wait, held_until};
 use crate::machine::rules::ranges::random::has_random_ranges;
 use crate::machine::tables::{PoolState, RangeUse};
 use leasehold_model::network::auto::configured_name;
+use leasehold_model::pool::Pool;
 use leasehold_model::range_map;
 use leasehold_proto::lease::LeaseState;
 use leasehold_proto::time::ClusterTime;
 use leasehold_proto::types::{FrontendId, PoolId, RangeId, RelationshipId};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 /// Shares are not computed for pools with more slots than this.
 pub(super) const SCAN_SLOTS_MAX: u64 = 65_536;
@@ -151,16 +153,18 @@ impl Machine {
     }
 
     /// Groups the pools that stand in for each other, because they serve the same requests. Maps each pool that accepts
-    /// new clients to the name of the first in its group.
+    /// new clients to the name of the first in its group. Only the links of `wanted` are covered.
     #[must_use]
-    pub fn pool_groups(&self) -> BTreeMap<PoolId, &str> {
+    pub fn pool_groups(&self, wanted: impl Iterator<Item = PoolId>) -> BTreeMap<PoolId, &str> {
+        let links: BTreeSet<_> = wanted.filter_map(|id| Some(self.pool(id)?.link)).collect();
+
         let mut firsts = BTreeMap::new();
         let mut groups = BTreeMap::new();
         let pools = self
             .network()
             .into_iter()
             .flat_map(|network| &network.pools);
-        for pool in pools.filter(|pool| !pool.renew_only) {
+        for pool in pools.filter(|pool| !pool.renew_only && links.contains(&pool.link)) {
             let name = configured_name(&pool.name);
             let shard = &pool.name[name.len()..];
             let requests = (
@@ -180,9 +184,14 @@ impl Machine {
         groups
     }
 
-    /// The names of all pool generations.
-    pub fn pool_names(&self) -> impl Iterator<Item = &str> {
-        self.pools.values().map(|state| state.pool.name.as_str())
+    #[must_use]
+    pub fn view_of_pool(&self, id: PoolId) -> Option<PoolView> {
+        self.pools.get(&id).map(|state| self.pool_view(state))
+    }
+
+    /// All pool generations, by ID.
+    pub fn pools(&self) -> impl Iterator<Item = &Arc<Pool>> {
+        self.pools.values().map(|state| &state.pool)
     }
 
     /// The pools that are waiting after a restore, by their name in the network file, with the end of their wait.

@@ -18,6 +18,7 @@ use leasehold_model::host::{Host, HostKey, Reservation};
 use leasehold_model::lookup::AnswerKeys;
 use leasehold_model::network::Network;
 use leasehold_model::pool::Pool;
+use leasehold_model::range_map;
 use leasehold_model::session::{Inquiry, RangeRecord};
 use leasehold_proto::lease::{Lease, LeaseState};
 use leasehold_proto::reconfigure::ReconfigureSecret;
@@ -225,23 +226,31 @@ impl Machine {
 
     /// All ranges ever granted, by pool and range index.
     pub fn ranges(&self) -> impl Iterator<Item = RangeView> {
-        self.ranges.iter().map(|(range, state)| {
-            let session = state
-                .owner()
-                .and_then(|epoch| self.sessions.get_key_value(&epoch));
-            let owner = session.map(|(epoch, session)| (*epoch, session.frontend.clone()));
-            let status = match state.used {
-                RangeUse::Granted(_) => RangeStatus::Granted,
-                RangeUse::Closed(_) => RangeStatus::Closed,
-                RangeUse::Free | RangeUse::Skipped => RangeStatus::Free,
-            };
+        self.ranges
+            .iter()
+            .map(|(range, state)| self.range_view(range, state.used, state.owner()))
+    }
 
-            RangeView {
-                range,
-                owner,
-                status,
-            }
-        })
+    /// A pool's ranges that were ever granted, by index.
+    pub fn ranges_of(&self, pool: PoolId) -> impl Iterator<Item = RangeView> {
+        let ranges = self.ranges.range(range_map::pool_from(pool, 0));
+        ranges.map(|(range, state)| self.range_view(range, state.used, state.owner()))
+    }
+
+    fn range_view(&self, range: RangeId, used: RangeUse, owner: Option<Epoch>) -> RangeView {
+        let session = owner.and_then(|epoch| self.sessions.get_key_value(&epoch));
+        let owner = session.map(|(epoch, session)| (*epoch, session.frontend.clone()));
+        let status = match used {
+            RangeUse::Granted(_) => RangeStatus::Granted,
+            RangeUse::Closed(_) => RangeStatus::Closed,
+            RangeUse::Free | RangeUse::Skipped => RangeStatus::Free,
+        };
+
+        RangeView {
+            range,
+            owner,
+            status,
+        }
     }
 
     /// The numbers of a session's open and closed ranges.

@@ -1,0 +1,21 @@
+import { get, getAll, type Page, useLoad } from "../api";
+import type { Pool } from "../cluster";
+import { mergePools } from "./usage";
+
+const POLL_INTERVAL_MS = 1000;
+/** A site can have thousands of pools. */
+const POLL_ALL_INTERVAL_MS = 3000;
+
+/** Polls the pools of a link, or else all pools. */
+export function usePools(link?: string) {
+  const load = async (signal: AbortSignal) => mergePools(await getAll<Pool>("pools", { link }, signal));
+  const { data, error } = useLoad(load, link, link ? POLL_INTERVAL_MS : POLL_ALL_INTERVAL_MS);
+  return { pools: data, error };
+}
+
+/** Polls the fullest pools, and how much is in use in all of them. */
+export function useFullestPools(fullest: number) {
+  const load = (signal: AbortSignal) => get<Page<Pool> & { total_in_use: number }>("pools", { fullest }, signal);
+  const { data } = useLoad(load, fullest, POLL_INTERVAL_MS);
+  return { pools: mergePools(data?.items ?? []), totalInUse: data?.total_in_use ?? null };
+}
