@@ -141,7 +141,7 @@ export const ifUnchanged = (etag?: string | null): Record<string, string> =>
  * last result for the same inputs.
  */
 export function useLoad<T>(load: (signal: AbortSignal) => Promise<T>, inputs: unknown, intervalMs?: number) {
-  const key = JSON.stringify(inputs);
+  const key = JSON.stringify([inputs]);
   const [result, setResult] = useState<{ key: string; data?: T; error?: string }>();
   const [round, setRound] = useState(0);
   const refetch = useCallback(() => setRound((round) => round + 1), []);
