@@ -337,6 +337,8 @@ impl Lab {
                 Node::Relay,
                 &[&["link", "add", device, "up", "type", "veth"], &far_end[..]].concat(),
             )?;
+            // Kea handles each multicast message once for every link-local address, so keep only the fixed one.
+            self.ip(node, &["link", "set", "eth0", "addrgenmode", "none"])?;
             self.bring_up(node, "eth0")?;
             self.ip(
                 Node::Relay,
