@@ -36,7 +36,7 @@ pub(crate) fn document(routes: &[Route]) -> Value {
         "security": [{ "token": [] }, { "certificate": [] }],
         "paths": paths,
         "components": {
-            "schemas": generator.take_definitions(true),
+            "schemas": response_schemas(generator),
             "responses": { "Problem": { "description": "An error (RFC 9457).", "content": problem } },
             "securitySchemes": {
                 "token": { "type": "http", "scheme": "bearer" },
@@ -44,6 +44,15 @@ pub(crate) fn document(routes: &[Route]) -> Value {
             },
         },
     })
+}
+
+/// A type's example is a request, which omits fields that every response has.
+fn response_schemas(mut generator: SchemaGenerator) -> Value {
+    let mut schemas = generator.take_definitions(true);
+    for schema in schemas.values_mut().filter_map(Value::as_object_mut) {
+        schema.remove("examples");
+    }
+    schemas.into()
 }
 
 /// The words of a route's path, without `v1`.
