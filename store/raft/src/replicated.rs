@@ -3,7 +3,6 @@
 //! The same payloads in the same order must produce the same outcomes and rows on every node and in every run.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use leasehold_proto::v1::RaftLineage;
 use leasehold_store_core::row::{RowError, Rows};
@@ -25,9 +24,6 @@ pub trait SideRecord: Send + Sync {
 
     /// Whether the unsaved backlog is so large that the next entry must wait.
     fn is_behind(&self) -> bool;
-
-    /// How long a small backlog may wait to be saved.
-    fn pause(&self) -> Duration;
 }
 
 /// A state machine replicated by Raft. It is shared with readers as `Arc<TimedLock<R>>`, which is never locked

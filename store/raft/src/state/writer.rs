@@ -22,8 +22,6 @@ use crate::stop::Stop;
 /// Pause between batches that are not full. After a crash, a node shows the state of its last batch until there is a
 /// leader.
 const PAUSE: Duration = Duration::from_secs(1);
-/// A batch below this size may wait as long as the [`SideRecord`] allows. Larger ones would delay other threads.
-const SMALL_BATCH_BYTES: usize = 64 << 10;
 
 #[derive(Default)]
 struct Pending {
@@ -33,12 +31,6 @@ struct Pending {
     mark: Option<StateMark>,
     closing: bool,
     failed: Option<DiskError>,
-}
-
-impl Pending {
-    fn is_small(&self) -> bool {
-        self.bytes < SMALL_BATCH_BYTES
-    }
 }
 
 struct Shared {
@@ -102,14 +94,10 @@ impl StateWriter {
 
                 // With nothing pending, no write would end the wait.
                 if pending.mark.is_none() || !self.shared.is_urgent(&pending) {
-                    let was_small = pending.is_small();
                     pending.bytes += rows.size();
                     pending.rows.push(rows);
-
-                    // Interrupt the thread's pause only if that may end it.
-                    let is_first = pending.mark.replace(mark).is_none();
-                    let has_grown = was_small && !pending.is_small();
-                    if is_first || has_grown || self.shared.is_urgent(&pending) {
+                    // Interrupt the thread's pause only if the write is urgent.
+                    if pending.mark.replace(mark).is_none() || self.shared.is_urgent(&pending) {
                         self.shared.wake.notify_one();
                     }
                     return Ok(());
@@ -222,21 +210,15 @@ impl Shared {
                 }
             }
 
-            self.pause();
-        }
-    }
-
-    /// Waits for more rows. Closing or many rows may end the wait early. No row is lost in either case.
-    fn pause(&self) {
-        let may_wait = |pending: &mut Pending| !pending.closing && !self.is_urgent(pending);
-        let mut pending = self.pending.lock();
-        self.wake.wait_while_for(&mut pending, may_wait, PAUSE);
-
-        if let Some(side) = &self.side {
-            let may_wait_longer = |pending: &mut Pending| may_wait(pending) && pending.is_small();
-            let rest = side.pause().saturating_sub(PAUSE);
-            self.wake
-                .wait_while_for(&mut pending, may_wait_longer, rest);
+            let mut pending = self.pending.lock();
+            if !pending.closing {
+                // Closing or more rows may end the wait early. No row is lost in either case.
+                self.wake.wait_while_for(
+                    &mut pending,
+                    |pending| !pending.closing && !self.is_urgent(pending),
+                    PAUSE,
+                );
+            }
         }
     }
 

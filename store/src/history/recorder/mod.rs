@@ -6,7 +6,6 @@ mod queries;
 use std::fs::DirBuilder;
 use std::os::unix::fs::DirBuilderExt;
 use std::sync::Arc;
-use std::time::Duration;
 
 use leasehold_model::network::Network;
 use leasehold_proto::v1::{self, HistoryMark};
@@ -25,10 +24,6 @@ use super::spans::{self, span};
 
 /// Size of the queue at which applying entries blocks.
 const UNSAVED_BYTES_MAX: usize = 8 << 20;
-/// The pause between writes. Each takes a sync, and until then the Raft log has the same changes. Queries save first.
-const SAVE_PAUSE: Duration = Duration::from_secs(30);
-/// Lines are exported only once they are saved.
-const SAVE_PAUSE_WITH_LINES: Duration = Duration::from_secs(1);
 /// A pause in cluster time of at least this length counts as an outage. Elections are shorter.
 const OUTAGE_MIN_MS: u64 = 5_000;
 
@@ -403,14 +398,6 @@ impl SideRecord for History {
 
     fn is_behind(&self) -> bool {
         self.queue.lock().bytes >= UNSAVED_BYTES_MAX
-    }
-
-    fn pause(&self) -> Duration {
-        if self.lines.is_some() {
-            SAVE_PAUSE_WITH_LINES
-        } else {
-            SAVE_PAUSE
-        }
     }
 }
 
