@@ -257,6 +257,24 @@ fn a_reserved_lease_passes_to_the_next_router_of_its_line() {
     }
 }
 
+#[test]
+fn a_reservation_is_in_use_if_its_line_changed_routers_before_the_frontend_knew_of_it() {
+    let (mut cluster, _dir) = start();
+    assert!(identify_by_line(&cluster).status.success());
+    let prefix = connect(&mut cluster, 1);
+
+    // The store gets the second router's pool lease only after the reservation.
+    cluster.kill("store-1").unwrap();
+    Router::new(2).on_line("port-1").bound(&mut cluster);
+    cluster.kill("fe-a").unwrap();
+    cluster.start("store-1").unwrap();
+    admin_json(&cluster, &["lease", "reserve", &prefix.to_string()]);
+    cluster.start("fe-a").unwrap();
+    cluster.wait_serving(&["fe-a"]).unwrap();
+
+    expect_in_use(&mut cluster);
+}
+
 /// Waits until the only host is listed as in use. The advice for a waiting one would free its router's lease.
 fn expect_in_use(cluster: &mut LocalCluster) {
     until(cluster, "the host to be in use", |cluster| {

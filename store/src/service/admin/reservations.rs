@@ -3,8 +3,9 @@
 use std::cmp::Reverse;
 
 use leasehold_model::host::{Access, Host, Reservation};
+use leasehold_model::identity::Identity;
 use leasehold_model::line::has_pseudo_duid;
-use leasehold_proto::lease::LeaseState;
+use leasehold_proto::lease::{Lease, LeaseState};
 use leasehold_proto::time::ClusterTime;
 use leasehold_proto::types::{Duid, Prefix};
 use leasehold_proto::v1;
@@ -95,7 +96,10 @@ fn holder<'r>(machine: &Machine, reservation: &'r Reservation) -> Option<Holder<
         if key.iaid().is_some_and(|iaid| iaid != lease.binding.iaid.0) {
             return None;
         }
-        if is_host.is_none() && lease.binding.duid == *duid && is_client_of(machine, key, &lease) {
+        if is_host.is_none()
+            && is_holders(machine, reservation, duid, &lease)
+            && is_client_of(machine, key, &lease)
+        {
             is_host = Some(true);
         }
     }
@@ -112,6 +116,19 @@ fn holder<'r>(machine: &Machine, reservation: &'r Reservation) -> Option<Holder<
         duid,
         is_host: is_host.is_some(),
     })
+}
+
+/// Whether a lease is that of the client with `duid`. On a line, it may have passed to the next router before the
+/// frontend learned of the reservation.
+fn is_holders(machine: &Machine, reservation: &Reservation, duid: &Duid, lease: &Lease) -> bool {
+    let link = lease.binding.link;
+    let setting = machine
+        .network()
+        .and_then(|network| network.link(link)?.identify_by.as_deref());
+    let client = Identity::of(&lease.binding, lease.extra.as_ref());
+
+    let line = reservation.holder.as_ref();
+    lease.binding.duid == *duid || line.is_some_and(|line| line.includes(link, client, setting))
 }
 
 pub(super) fn host_state(machine: &Machine, host: &Host) -> v1::HostState {
