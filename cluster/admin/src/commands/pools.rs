@@ -51,7 +51,7 @@ pub(super) async fn run(
     }
 
     let now_ms = response.cluster_time_ms;
-    let clock = WallClock::of_response(&[], now_ms, 0);
+    let clock = WallClock::of_response(&response.clock, now_ms, 0);
     global.render_timed(&response.pools, &clock, |pools| {
         global.layout(&rows(pools, now_ms, global.wide), BRIEF_COLUMNS) + &advice(pools, now_ms)
     })

@@ -108,6 +108,7 @@ pub(super) const HIDDEN: &[&str] = &[
     "ListConflictsAnswer.clock",
     "ListConflictsAnswer.cluster_time_ms",
     "ListEventsAnswer.cluster_time_ms",
+    "ListPoolsAnswer.clock",
     "ListPoolsAnswer.cluster_time_ms",
     "ListRegistrationsAnswer.clock",
     "ListRegistrationsAnswer.cluster_time_ms",
@@ -120,6 +121,7 @@ pub(super) const HIDDEN: &[&str] = &[
     "PoolPiece.cluster_time_ms",
     "PreviousSession.cluster_time_ms",
     "Registration.link",
+    "StatusAnswer.clock",
     "StatusAnswer.cluster_time_ms",
     "VersionNote.origin",
 ];

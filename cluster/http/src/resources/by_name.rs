@@ -51,7 +51,7 @@ async fn pool(call: Call) -> Result<Json<Value>, Problem> {
         .await?;
 
     let pool = pool_named(&response.pools, call.path()).ok_or_else(|| missing(&call, "pool"))?;
-    let clock = WallClock::of_response(&[], response.cluster_time_ms, 0);
+    let clock = WallClock::of_response(&response.clock, response.cluster_time_ms, 0);
     Ok(Json(json!(Timed {
         message: &pool,
         clock: &clock

@@ -84,6 +84,7 @@ pub(super) async fn pools(
     v1::ListPoolsAnswer {
         pools,
         cluster_time_ms: replica.time().as_millis(),
+        clock: replica.wall_clock.readings_for(&[u64::MAX]),
         total_in_use: u64::try_from(total_in_use).unwrap_or(u64::MAX),
     }
 }

@@ -42,6 +42,8 @@ pub(crate) fn health(
         processes: processes::reachable(replica, nodes, own),
         data_loss: replica.machine.data_loss().iter().map(Into::into).collect(),
         cluster_time_ms: replica.time().as_millis(),
+        // Only the current leader dates the states, and the other times lie ahead.
+        clock: replica.wall_clock.readings_for(&[u64::MAX]),
         network_version: replica.machine.network().map_or(0, |n| n.version),
         grants_held_until_ms: held_until.as_millis(),
         held_pools: held.into_iter().map(held_pool).collect(),

@@ -13,10 +13,11 @@ use crate::released::{lookup_tables, released_files, unpack};
 use crate::site::{STORES, admin_json, append_config, until};
 
 /// Fields whose values change from one request to the next.
-const MOVING: [&str; 5] = [
+const MOVING: [&str; 6] = [
     "applied_index",
     "at_most_ms",
     "extended_ms_ago",
+    "lag_secs",
     "matched_index",
     "processes",
 ];
@@ -102,17 +103,24 @@ impl Recorded {
 
             let printed = comparable(printed);
             let served = comparable(respond(&self.api));
-            if printed == served {
-                Ok(())
-            } else {
-                Err(format!(
-                    "printed {printed:.2000}\nserved {served:.2000}",
-                    printed = printed.to_string(),
-                    served = served.to_string()
-                ))
-            }
+            first_difference("", &printed, &served).map_or(Ok(()), Err)
         });
     }
+}
+
+fn first_difference(path: &str, printed: &Value, served: &Value) -> Option<String> {
+    let inner = match (printed, served) {
+        (Value::Object(printed), Value::Object(_)) => printed.iter().find_map(|(name, field)| {
+            first_difference(&format!("{path}/{name}"), field, &served[name])
+        }),
+        (Value::Array(printed), Value::Array(_)) => (0..)
+            .zip(printed)
+            .find_map(|(at, item)| first_difference(&format!("{path}/{at}"), item, &served[at])),
+        _ => None,
+    };
+    inner.or_else(|| {
+        (printed != served).then(|| format!("{path}: printed {printed}, served {served}"))
+    })
 }
 
 /// Blanks the moving values, and sorts a list, because a route may have its own order.
