@@ -52,12 +52,6 @@ start_site() {
     await status '.relationships[0] | .primary_live and .secondary_live'
 }
 
-# Until the Raft log has filled its files once and reuses them, each sync also writes the file system's journal.
-warm_up() {
-    "$leasehold" load --relay --server='[::1]:'100{1,2} --link-address 2001:db8:1::1 --seed 1000 --clients 1000 \
-        --in-flight 32 --renew-interval 0s --duration 20s >load.log 2>&1 || { cat load.log >&2 && exit 1; }
-}
-
 of_threads() { # file, processes...
     local process
     for process in "${@:2}"; do cat /proc/"$process"/task/*/"$1" 2>/dev/null || true; done
@@ -89,7 +83,6 @@ measure() { # rate
 for number in $(seq $((${INTERFACES:-0} / 2))); do echo "link add a$number up type veth peer b$number"; done | ip -batch -
 mount_disk
 start_site
-warm_up
 # The first samples of the pools' usage follow each other closely.
 sleep 20
 for rate in "${rates[@]}"; do measure "$rate"; done

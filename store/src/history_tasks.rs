@@ -8,7 +8,7 @@ use leasehold_proto::v1::{HistoryPage, ListChangesRequest, TimeSpan};
 use leasehold_proto_grpc::services::admin_client::AdminClient;
 use leasehold_proto_grpc::timer::next_tick;
 use leasehold_store_formats::export::{HistoryFile, HistoryPages};
-use leasehold_store_raft::{Connector, MAX_MESSAGE_BYTES, NodeAddress, RaftNode};
+use leasehold_store_raft::{Connector, MAX_MESSAGE_BYTES, NodeAddress, RaftNode, SideRecord};
 use tokio::task::spawn_blocking;
 use tokio::time::{sleep, timeout};
 
@@ -163,10 +163,12 @@ fn merge_backup(
 pub(crate) async fn write_lines(history: Arc<History>) {
     while history.has_line_output() {
         let writing = Arc::clone(&history);
-        if !spawn_blocking(move || writing.write_lines())
-            .await
-            .unwrap_or(false)
-        {
+        let write = move || {
+            // The state writer may postpone this for half a minute.
+            writing.save();
+            writing.write_lines()
+        };
+        if !spawn_blocking(write).await.unwrap_or(false) {
             next_tick(POLL_INTERVAL).await;
         }
     }

@@ -17,7 +17,7 @@ use crate::network::channels::NodeChannels;
 use crate::network::probe;
 use crate::network::scaling::TimeoutScaler;
 use crate::replica::{AnyReplica, LoadError};
-use crate::rocks::{self, DataDir, DiskError, LogDb, StateDb};
+use crate::rocks::{self, DataDir, DiskError, LogDb, Space, StateDb};
 use crate::state::writer::{self, StateWriter};
 use crate::stop::Stop;
 
@@ -188,6 +188,9 @@ fn open_once(
 
     dir.clean()?;
     let raft_id = identify(&db, config)?;
+    if !Space::of(dir.root()).is_some_and(Space::is_nearly_full) {
+        db.preallocate(&config.limits)?;
+    }
     measure(&db, config, raft_id, disk_speed)?;
 
     let state = match dir.current_state()? {
@@ -202,6 +205,7 @@ fn open_once(
         }
     };
     let mark = writer::mark_of(&state)?;
+    let applied_later = writer::applied_after(&state, &mark)?;
 
     let flushed = Flushed::default();
     let opened = LogStore::open(
@@ -218,8 +222,9 @@ fn open_once(
     })?;
 
     // The flusher's thread holds the database, and a damaged one must be closed before it is set aside.
-    check::verify_against_state(&db, opened.purged, opened.last, &mark)
+    check::verify_against_state(&db, opened.purged, opened.last, &mark, applied_later)
         .inspect_err(|_| opened.store.close())?;
+    opened.store.set_committed(applied_later);
     let loaded = replica
         .load(&state)
         .inspect_err(|_| opened.store.close())

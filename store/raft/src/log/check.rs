@@ -129,12 +129,13 @@ pub(crate) fn verify(
 }
 
 /// Checks that the log continues from the state database without a gap, and that the database is not ahead of the log
-/// unless it came from a snapshot.
+/// unless it came from a snapshot. `applied_later` is an entry that was applied, but whose rows were not written.
 pub(crate) fn verify_against_state(
     db: &LogDb,
     purged: Option<LogId>,
     last: Option<LogId>,
     state: &StateMark,
+    applied_later: Option<LogId>,
 ) -> Result<(), LogDamage> {
     let index = |id: Option<LogId>| id.map(|id| id.index);
     let show = |id: Option<LogId>| id.map_or_else(|| "nothing".to_owned(), |id| id.to_string());
@@ -150,8 +151,9 @@ pub(crate) fn verify_against_state(
         });
     }
 
-    let covered = index(state.applied) <= index(last) && state.applied <= last;
-    if covered || state.applied == state.installed {
+    let applied = applied_later.or(state.applied);
+    let covered = index(applied) <= index(last) && applied <= last;
+    if covered || applied == state.installed {
         return Ok(());
     }
     Err(LogDamage {
@@ -159,7 +161,7 @@ pub(crate) fn verify_against_state(
         what: format!(
             "it ends at {}, but the state database has applied {}; acknowledged entries are lost",
             show(last),
-            show(state.applied)
+            show(applied)
         ),
     })
 }

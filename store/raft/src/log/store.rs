@@ -81,6 +81,8 @@ struct Memory {
     vote: Option<Vote>,
     purged: Option<LogId>,
     last: Option<LogId>,
+    /// Raft applies the entries up to this one when it starts.
+    committed: Option<LogId>,
     entries: BTreeMap<u64, Entry>,
     bytes: usize,
     segments: Segments,
@@ -141,6 +143,10 @@ impl LogStore {
 
     pub(crate) fn last(&self) -> Option<LogId> {
         self.inner.memory.lock().last
+    }
+
+    pub(crate) fn set_committed(&self, committed: Option<LogId>) {
+        self.inner.memory.lock().committed = committed;
     }
 
     /// Reads the whole log, checks it, and starts the flusher.
@@ -370,6 +376,10 @@ impl RaftLogStorage<Types> for LogStore {
             last_purged_log_id: memory.purged,
             last_log_id: memory.last,
         })
+    }
+
+    async fn read_committed(&mut self) -> Result<Option<LogId>, io::Error> {
+        Ok(self.inner.memory.lock().committed)
     }
 
     async fn get_log_reader(&mut self) -> Self {

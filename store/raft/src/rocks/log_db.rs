@@ -17,6 +17,8 @@ const ENTRIES: &str = "entries";
 const IDENTITY_KEY: &[u8] = b"identity";
 const VOTE_KEY: &[u8] = b"vote";
 const PURGED_KEY: &[u8] = b"purged";
+/// A key that is never set. Deleting it gives RocksDB something to flush.
+const UNUSED_KEY: &[u8] = b"unused";
 
 /// Changes to the log, applied atomically and in order.
 #[derive(Default)]
@@ -94,6 +96,25 @@ impl LogDb {
     #[must_use]
     pub fn path(&self) -> &Path {
         &self.path
+    }
+
+    /// Fills the two write-ahead log files that RocksDB will use in turn.
+    ///
+    /// A sync that extends a file also commits the file system's journal, and writes six times as much. A quiet node
+    /// would otherwise take days to fill both files and start to overwrite them.
+    pub(crate) fn preallocate(&self, limits: &DiskLimits) -> Result<(), DiskError> {
+        let fail = |error| DiskError::rocks("preallocating the log", &self.path, &error);
+        let meta = format::column(&self.db, META, &self.path)?;
+        let padding = vec![0; options::memtable_bytes(limits.log_buffer_bytes)];
+
+        for _ in 0..2 {
+            let mut writes = WriteBatch::default();
+            writes.put_log_data(&padding);
+            writes.delete_cf(meta, UNUSED_KEY);
+            self.db.write_opt(writes, &synced()).map_err(fail)?;
+            self.db.flush_cf(meta).map_err(fail)?;
+        }
+        Ok(())
     }
 
     /// The node that owns this database; `None` before [`Self::claim`].

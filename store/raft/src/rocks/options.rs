@@ -78,9 +78,14 @@ pub(crate) fn column(buffer_bytes: usize, cache: &Cache) -> Options {
     let mut options = Options::default();
     options.set_block_based_table_factory(&blocks);
     options.set_compression_type(DBCompressionType::Lz4);
-    options.set_write_buffer_size(buffer_bytes / 4);
+    options.set_write_buffer_size(memtable_bytes(buffer_bytes));
     options.set_max_write_buffer_number(3);
     options
+}
+
+/// The size at which a column is flushed, and a new write-ahead log file is started.
+pub(crate) fn memtable_bytes(buffer_bytes: usize) -> usize {
+    buffer_bytes / 4
 }
 
 /// Tunes a column for constant random writes and only full scans.

@@ -19,6 +19,7 @@ use super::options::{self, DiskLimits};
 
 const ROWS: &str = "rows";
 const MARK_KEY: &[u8] = b"mark";
+const APPLIED_KEY: &[u8] = b"applied";
 /// A table file covers one column, so it carries its mark as a row, which overrides the one in [`META`].
 const MARK_ROW: &[u8] = &[0];
 /// The lowest key that a state machine may use.
@@ -94,6 +95,18 @@ impl StateDb {
             None => self.read_mark(META, MARK_KEY),
             found => Ok(found),
         }
+    }
+
+    /// What [`Self::note_applied`] wrote last.
+    pub(crate) fn noted_applied(&self) -> Result<Option<Vec<u8>>, DiskError> {
+        self.read_mark(META, APPLIED_KEY)
+    }
+
+    /// Records a log position that was applied in memory, although the rows do not reflect it yet. Not durable.
+    pub(crate) fn note_applied(&self, position: &[u8]) -> Result<(), DiskError> {
+        self.db
+            .put_cf(self.column(META)?, APPLIED_KEY, position)
+            .map_err(|error| self.write_error(&error))
     }
 
     fn read_mark(&self, column: &str, key: &[u8]) -> Result<Option<Vec<u8>>, DiskError> {

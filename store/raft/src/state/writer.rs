@@ -3,25 +3,34 @@
 //! An entry's rows and mark are never split across batches, so the database always reflects a prefix of the log.
 //! Applying entries does not wait for the disk unless a full batch is pending. Nothing is written
 //! after a failure.
+//!
+//! Each batch costs a sync of the [`SideRecord`], so a small one is postponed. The writer then notes only how far the
+//! log was applied, and a restart applies those entries again without waiting for a leader.
 
 use std::path::Path;
 use std::sync::Arc;
 use std::thread::{self, JoinHandle};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
+use leasehold_proto::v1;
 use leasehold_store_core::row::Rows;
 use parking_lot::{Condvar, Mutex};
+use prost::Message;
 use tokio::sync::Notify;
 
-use crate::codec::StateMark;
+use crate::codec::{self, StateMark};
 use crate::log::store::Flushed;
 use crate::replicated::SideRecord;
 use crate::rocks::{DiskError, StateDb};
 use crate::stop::Stop;
+use crate::types::LogId;
 
-/// Pause between batches that are not full. After a crash, a node shows the state of its last batch until there is a
-/// leader.
+/// Pause between writes unless a batch is full. After a crash, a node shows the state as of its last write until there
+/// is a leader.
 const PAUSE: Duration = Duration::from_secs(1);
+/// A smaller batch waits until [`SMALL_BATCH_PAUSE`] after the previous one.
+const SMALL_BATCH_BYTES: usize = 256 << 10;
+const SMALL_BATCH_PAUSE: Duration = Duration::from_secs(30);
 
 #[derive(Default)]
 struct Pending {
@@ -190,6 +199,9 @@ impl Shared {
     }
 
     fn run(&self) {
+        let mut next_batch = Instant::now();
+        let mut noted = None;
+
         // Ends when closing, or after a failure.
         loop {
             {
@@ -205,7 +217,15 @@ impl Shared {
             {
                 let guard = self.db.lock();
                 let Some(db) = guard.as_ref() else { return };
-                if self.write_pending(db).is_err() {
+                let result = match self.postponable().filter(|_| Instant::now() < next_batch) {
+                    Some(applied) if noted.replace(applied) == Some(applied) => Ok(()),
+                    Some(applied) => self.note_applied(db, applied),
+                    None => {
+                        next_batch = Instant::now() + SMALL_BATCH_PAUSE;
+                        self.write_pending(db)
+                    }
+                };
+                if result.is_err() {
                     return;
                 }
             }
@@ -220,6 +240,26 @@ impl Shared {
                 );
             }
         }
+    }
+
+    /// The last entry of the pending batch, if that is small.
+    fn postponable(&self) -> Option<LogId> {
+        let pending = self.pending.lock();
+        let is_small = pending.bytes < SMALL_BATCH_BYTES && !self.is_urgent(&pending);
+        pending.mark.as_ref().filter(|_| is_small)?.applied
+    }
+
+    fn note_applied(&self, db: &StateDb, applied: LogId) -> Result<(), DiskError> {
+        let position = codec::log_id_to(&applied).encode_to_vec();
+        db.note_applied(&position)
+            .inspect_err(|error| self.fail(error))
+    }
+
+    /// Stops the node, and refuses further rows.
+    fn fail(&self, error: &DiskError) {
+        self.stop.trigger(error.to_string());
+        self.pending.lock().failed = Some(error.clone());
+        self.drained.notify_waiters();
     }
 
     /// Writes pending rows in one batch. The caller holds `db`.
@@ -244,29 +284,27 @@ impl Shared {
             None => Ok(()),
         };
 
-        if let Err(error) = &result {
-            self.stop.trigger(error.to_string());
-            self.pending.lock().failed = Some(error.clone());
-        }
         self.drained.notify_waiters();
-        result
+        result.inspect_err(|error| self.fail(error))
     }
 
     /// Syncs the database. The caller holds `db`.
     fn flush(&self, db: &StateDb) -> Result<(), DiskError> {
-        let result = db.flush().and_then(|()| mark_of(db));
-        match result {
-            Ok(mark) => {
-                self.flushed.raise(mark.applied.as_ref());
-                Ok(())
-            }
-            Err(error) => {
-                self.stop.trigger(error.to_string());
-                self.pending.lock().failed = Some(error.clone());
-                Err(error)
-            }
-        }
+        let flushed = db.flush().and_then(|()| mark_of(db));
+        let mark = flushed.inspect_err(|error| self.fail(error))?;
+        self.flushed.raise(mark.applied.as_ref());
+        Ok(())
     }
+}
+
+/// The last entry that the previous process is known to have applied, if a state database does not reflect it yet.
+pub(crate) fn applied_after(db: &StateDb, mark: &StateMark) -> Result<Option<LogId>, DiskError> {
+    let Some(bytes) = db.noted_applied()? else {
+        return Ok(None);
+    };
+    let applied = v1::RaftLogId::decode(bytes.as_slice())
+        .map_err(|error| DiskError::damaged(db.path(), "meta/applied", error.to_string()))?;
+    Ok(Some(codec::log_id_from(&applied)).filter(|applied| Some(*applied) > mark.applied))
 }
 
 /// Reads a state database's mark. A new database has the default mark, with no entries applied.

@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use super::counter::{FROM_NEWER_RELEASE, payload};
-use super::support::{Cluster, addresses, config, start, until};
+use super::support::{Cluster, addresses, config, copy_dir, start, until};
 use leasehold_store_raft::rocks::{DiskLimits, LogBatch, LogDb};
 use leasehold_store_raft::{NodeConfig, NodeRole, OnDamage, ProposeError};
 
@@ -114,6 +114,33 @@ async fn restarted_node_is_a_voter_immediately() {
     cluster.halt("b").await;
     cluster.launch("b").await;
     assert!(cluster.nodes["b"].metrics().is_voter());
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn crashed_node_applies_postponed_rows_again_without_a_leader() {
+    let mut cluster = Cluster::start(&["a", "b"]).await;
+    for n in 0..20 {
+        cluster.propose(n).await;
+    }
+    cluster.converged(20).await;
+
+    // The state writer runs once a second. The copy is what a crash would leave.
+    tokio::time::sleep(Duration::from_secs(3)).await;
+    let copy = tempfile::tempdir().unwrap();
+    copy_dir(&cluster.data_dir("b"), copy.path());
+    cluster.halt("a").await;
+    cluster.halt("b").await;
+
+    let config = NodeConfig {
+        data_dir: copy.path().to_owned(),
+        ..cluster.config("b")
+    };
+    cluster.launch_as(config).await;
+    let node = &cluster.nodes["b"];
+    assert!(node.counter.lock().restored < 20, "nothing was postponed");
+    node.until("all is applied", |node| node.total() == 20)
+        .await;
     cluster.stop().await;
 }
 
