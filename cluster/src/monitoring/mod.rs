@@ -36,6 +36,8 @@ pub(crate) async fn monitor(process: Arc<dyn Monitored>, listener: Option<TcpLis
     loop {
         systemd.report(&*process);
         limit::report_suppressed();
+        // The allocator returns freed memory to the system only when it is called, which an idle process seldom does.
+        mimalloc::collect(false);
         tokio::time::sleep(REPORT_INTERVAL).await;
     }
 }
