@@ -54,6 +54,8 @@ fn main() -> Result<(), Box<dyn Error>> {
     prost_build::Config::new()
         // Without boxing, every lease event would be as large as a whole configuration.
         .boxed(".leasehold.v1.StoreEvent.body.network")
+        .boxed(".leasehold.v1.StoreEvent.body.network_difference")
+        .boxed(".leasehold.v1.ChangeNetwork.difference")
         .boxed(".leasehold.v1.StoreEvent.body.registration")
         .boxed(".leasehold.v1.StoreEvent.unexpanded")
         .boxed(".leasehold.v1.SearchResult.record.lease")
@@ -71,12 +73,10 @@ fn main() -> Result<(), Box<dyn Error>> {
         .boxed(".leasehold.v1.Inquiry.referral")
         .boxed(".leasehold.v1.BatchOutcome.unseen")
         .boxed(".leasehold.v1.SessionBatch.handover")
-        .bytes(
-            encoded
-                .iter()
-                .map(String::as_str)
-                .chain([".leasehold.v1.RaftEntry.payload"]),
-        )
+        .bytes(encoded.iter().map(String::as_str).chain([
+            ".leasehold.v1.RaftEntry.payload",
+            ".leasehold.v1.VersionRow.network",
+        ]))
         // These may contain secrets. `src/redact.rs` has their `Debug` implementations (SEC-07).
         .skip_debug([
             ".leasehold.v1.ReconfigureSecret",

@@ -75,10 +75,14 @@ fn bootstrap_entry() -> Vec<u8> {
     CommandBatch::new(ClusterTime::from_millis(5), commands).encode()
 }
 
+fn prepared_bootstrap() -> <Replica as Replicated>::Entry {
+    Replica::prepare(&bootstrap_entry(), &TimedLock::new(replica()))
+}
+
 #[test]
 fn machine_reloads_from_rows() {
     let mut first = replica();
-    let applied = first.apply(1, 1, &mut Replica::prepare(&bootstrap_entry()));
+    let applied = first.apply(1, 1, &mut prepared_bootstrap());
     assert_eq!(applied.outcome.len(), 2);
     let mut second = replica();
     let mut machine = Machine::default();
@@ -104,7 +108,7 @@ fn machine_reloads_from_rows() {
 #[test]
 fn records_are_neither_unloaded_during_a_read_nor_read_while_unloaded() {
     let mut replica = replica();
-    replica.apply(1, 1, &mut Replica::prepare(&bootstrap_entry()));
+    replica.apply(1, 1, &mut prepared_bootstrap());
     let reading = replica.keep_records().unwrap();
     assert!(replica.unload().is_none());
     drop(reading);

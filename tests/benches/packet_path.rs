@@ -162,10 +162,11 @@ fn engine_with(classes: Vec<v1::Class>) -> Engine {
     let mut events: Vec<StoreEvent> = (0..2)
         .map(|range_index| {
             StoreEvent::Range(RangeRecord {
-                range: RangeId {
+                ranges: RangeId {
                     pool: PoolId(1),
                     index: range_index,
-                },
+                }
+                .into(),
                 owner: Epoch(7),
                 frontend: Some(frontend.clone()),
                 closed: false,

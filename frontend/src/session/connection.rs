@@ -10,7 +10,9 @@ use std::time::Duration;
 use futures::{Stream, StreamExt};
 use leasehold_frontend_core::engine::PreparedNetwork;
 use leasehold_model::network::Network;
-use leasehold_model::session::{FromStore, RefusalReason, Refused, StoreEvent, ToStore};
+use leasehold_model::session::{
+    FromStore, RefusalReason, Refused, StoreEvent, StreamDecoder, ToStore,
+};
 use leasehold_proto::convert::ConvertError;
 use leasehold_proto::types::UpdateSeq;
 use leasehold_proto::v1;
@@ -264,6 +266,7 @@ async fn forward_messages(
         .map_err(|status| CloseReason::Broken(status_message(&status)))?
         .into_inner();
 
+    let mut decoder = StreamDecoder::default();
     let mut networks = Vec::new();
     loop {
         let (limit, on_timeout) = match peer.welcomed_at {
@@ -281,7 +284,7 @@ async fn forward_messages(
             },
         };
 
-        let message = FromStore::try_from(&raw)?;
+        let message = decoder.decode(&raw)?;
         peer.learn_stores(&raw.store_addresses, &config.security);
         drop(raw);
 

@@ -17,6 +17,7 @@ pub mod lookup;
 pub mod network;
 pub mod options;
 pub mod pool;
+pub mod range_block;
 pub mod range_map;
 pub mod relay_path;
 pub mod search;

@@ -4,11 +4,10 @@
 //! take most of the memory of a site with thousands of links. So each block of 64 ranges stores every value once, with
 //! a bit for each range that has it. A map of runs is as small, but takes several tree operations for each change.
 
+use crate::range_block::RangeBlock;
 use leasehold_proto::types::{PoolId, RangeId};
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
-
-const BLOCK_LEN: u64 = 64;
 
 /// The ranges of all pools.
 pub const ALL: RangeInclusive<RangeId> = RangeId {
@@ -22,11 +21,14 @@ pub const ALL: RangeInclusive<RangeId> = RangeId {
 /// The ranges of one pool, from an index on.
 #[must_use]
 pub fn pool_from(pool: PoolId, index: u64) -> RangeInclusive<RangeId> {
-    let last = RangeId {
-        pool,
-        index: u64::MAX,
-    };
-    RangeId { pool, index }..=last
+    in_pool(pool, index..=u64::MAX)
+}
+
+/// The ranges of one pool with these indexes.
+#[must_use]
+pub fn in_pool(pool: PoolId, indexes: RangeInclusive<u64>) -> RangeInclusive<RangeId> {
+    let (first, last) = indexes.into_inner();
+    RangeId { pool, index: first }..=RangeId { pool, index: last }
 }
 
 /// Ordered by pool and index.
@@ -70,24 +72,49 @@ impl<V: Eq> RangeMap<V> {
         self.get(range).is_some()
     }
 
-    pub fn insert(&mut self, range: RangeId, value: V) {
-        let block = self
+    /// Divides ranges by their values, in the order of each part's first range.
+    pub fn parts(&self, ranges: RangeBlock) -> impl Iterator<Item = (RangeBlock, Option<&V>)> {
+        let values = self
             .blocks
-            .entry(block_start(range))
-            .or_insert(Block(Vec::new()));
-        block.remove(bit(range));
-        block.add(bit(range), value);
+            .get(&ranges.start())
+            .map_or(&[][..], |block| &block.0);
+        let absent = values.iter().fold(u64::MAX, |rest, (mask, _)| rest & !mask);
+
+        let mut rest = Some(ranges);
+        std::iter::from_fn(move || {
+            let left = rest?;
+            let found = values
+                .iter()
+                .find(|(mask, _)| mask & bit(left.first()) != 0);
+            let mask = found.map_or(absent, |(mask, _)| *mask);
+
+            rest = left.with_mask(left.mask() & !mask);
+            Some((
+                left.with_mask(left.mask() & mask)?,
+                found.map(|(_, value)| value),
+            ))
+        })
     }
 
-    pub fn remove(&mut self, range: &RangeId) {
-        let start = block_start(*range);
-        let Some(block) = self.blocks.get_mut(&start) else {
+    pub fn insert(&mut self, ranges: impl Into<RangeBlock>, value: V) {
+        let ranges = ranges.into();
+        let block = self
+            .blocks
+            .entry(ranges.start())
+            .or_insert(Block(Vec::new()));
+        block.remove(ranges.mask());
+        block.add(ranges.mask(), value);
+    }
+
+    pub fn remove(&mut self, ranges: impl Into<RangeBlock>) {
+        let ranges = ranges.into();
+        let Some(block) = self.blocks.get_mut(&ranges.start()) else {
             return;
         };
 
-        block.remove(bit(*range));
+        block.remove(ranges.mask());
         if block.0.is_empty() {
-            self.blocks.remove(&start);
+            self.blocks.remove(&ranges.start());
         }
     }
 
@@ -119,51 +146,55 @@ impl<V: Eq> RangeMap<V> {
         span: RangeInclusive<RangeId>,
         is_wanted: impl Fn(&V) -> bool,
     ) -> impl DoubleEndedIterator<Item = (RangeId, &V)> {
-        self.select(span, is_wanted)
-            .flat_map(|(start, block, selected)| {
-                let lowest = u64::from(selected.trailing_zeros());
-                let end = BLOCK_LEN - u64::from(selected.leading_zeros());
+        self.select(span, is_wanted).flat_map(|(ranges, block)| {
+            ranges
+                .iter()
+                .filter_map(|range| Some((range, block.get(bit(range))?)))
+        })
+    }
 
-                (lowest..end).filter_map(move |offset| {
-                    let value = block.get(selected & 1 << offset)?;
-                    let index = start.index + offset;
-                    Some((RangeId { index, ..start }, value))
-                })
-            })
+    /// The ranges that [`Self::matching`] returns, a block at a time.
+    pub fn blocks(
+        &self,
+        span: RangeInclusive<RangeId>,
+        is_wanted: impl Fn(&V) -> bool,
+    ) -> impl DoubleEndedIterator<Item = RangeBlock> {
+        self.select(span, is_wanted).map(|(ranges, _)| ranges)
     }
 
     /// The number of entries that [`Self::matching`] returns, without visiting each.
     pub fn count(&self, span: RangeInclusive<RangeId>, is_wanted: impl Fn(&V) -> bool) -> u64 {
-        self.select(span, is_wanted)
-            .map(|(_, _, selected)| u64::from(selected.count_ones()))
-            .sum()
+        self.blocks(span, is_wanted).map(RangeBlock::count).sum()
     }
 
-    /// The blocks that overlap `span`, each with its first range and the set of its wanted ranges in `span`.
+    /// The wanted ranges in `span`, with their blocks.
     fn select(
         &self,
         span: RangeInclusive<RangeId>,
         is_wanted: impl Fn(&V) -> bool,
-    ) -> impl DoubleEndedIterator<Item = (RangeId, &Block<V>, u64)> {
+    ) -> impl DoubleEndedIterator<Item = (RangeBlock, &Block<V>)> {
         let (first, last) = span.into_inner();
         let blocks = (first <= last).then(|| self.blocks.range(block_start(first)..=last));
 
-        blocks.into_iter().flatten().map(move |(&start, block)| {
-            let mut selected = 0;
-            for (ranges, value) in &block.0 {
-                if is_wanted(value) {
-                    selected |= ranges;
+        blocks
+            .into_iter()
+            .flatten()
+            .filter_map(move |(&start, block)| {
+                let mut selected = 0;
+                for (ranges, value) in &block.0 {
+                    if is_wanted(value) {
+                        selected |= ranges;
+                    }
                 }
-            }
 
-            if start == block_start(first) {
-                selected &= !(bit(first) - 1);
-            }
-            if start == block_start(last) {
-                selected &= bit(last) | (bit(last) - 1);
-            }
-            (start, block, selected)
-        })
+                if start == block_start(first) {
+                    selected &= !(bit(first) - 1);
+                }
+                if start == block_start(last) {
+                    selected &= bit(last) | (bit(last) - 1);
+                }
+                Some((RangeBlock::from(start).with_mask(selected)?, block))
+            })
     }
 }
 
@@ -185,22 +216,21 @@ impl<V: Eq> Block<V> {
         }
     }
 
-    fn remove(&mut self, bit: u64) {
+    fn remove(&mut self, removed: u64) {
         for (ranges, _) in &mut self.0 {
-            *ranges &= !bit;
+            *ranges &= !removed;
         }
         self.0.retain(|(ranges, _)| *ranges != 0);
     }
 }
 
 fn block_start(range: RangeId) -> RangeId {
-    let index = range.index - range.index % BLOCK_LEN;
-    RangeId { index, ..range }
+    RangeBlock::from(range).start()
 }
 
 /// The set of its block that has only this range.
 fn bit(range: RangeId) -> u64 {
-    1 << (range.index % BLOCK_LEN)
+    RangeBlock::from(range).mask()
 }
 
 #[cfg(test)]
@@ -234,7 +264,7 @@ mod tests {
                     map.insert(range, value);
                     model.insert(range, value);
                 } else {
-                    map.remove(&range);
+                    map.remove(range);
                     model.remove(&range);
                 }
 
@@ -251,6 +281,13 @@ mod tests {
                 prop_assert_eq!(map.count(first..=last, |value| *value > 0), expected.len() as u64);
                 prop_assert_eq!(&Vec::from_iter(found()), &expected);
                 prop_assert!(found().rev().eq(expected.into_iter().rev()));
+
+                let block = RangeBlock::starting_at(first);
+                prop_assert_eq!(map.parts(block).map(|(part, _)| part.count()).sum::<u64>(), block.count());
+                prop_assert!(map.parts(block).is_sorted_by_key(|(part, _)| part.first()));
+                for (part, value) in map.parts(block) {
+                    prop_assert!(part.iter().all(|range| model.get(&range) == value));
+                }
             }
 
             map.change_all(|value| *value /= 2);

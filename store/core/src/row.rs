@@ -1,5 +1,7 @@
 //! Key-value rows, which represent the state machine on disk and in snapshots.
 
+use std::sync::{Arc, LazyLock};
+
 /// A key and value. `Debug` omits the value, which may contain the cluster secret (SEC-07).
 #[derive(Clone, PartialEq, Eq)]
 pub struct Row {
@@ -21,12 +23,27 @@ impl std::fmt::Debug for Row {
 }
 
 /// Rows in insertion order, packed into one buffer to avoid an allocation per row.
-#[derive(Clone, Default, PartialEq, Eq)]
+#[derive(Clone, Default)]
 pub struct Rows {
     bytes: Vec<u8>,
     /// Key and value length of each row.
     lengths: Vec<(usize, Option<usize>)>,
+    /// The values that are not in `bytes`, with the positions of their rows.
+    deferred: Vec<(usize, Arc<DeferredValue>)>,
 }
+
+type DeferredValue = LazyLock<Vec<u8>, Box<dyn FnOnce() -> Vec<u8> + Send>>;
+
+/// The size assumed for a value that has not been encoded yet.
+const DEFERRED_LEN: usize = 1 << 20;
+
+impl PartialEq for Rows {
+    fn eq(&self, other: &Self) -> bool {
+        self.iter().eq(other.iter())
+    }
+}
+
+impl Eq for Rows {}
 
 impl Rows {
     /// Reserves capacity for `rows` more rows of about `len` bytes each.
@@ -52,19 +69,38 @@ impl Rows {
         self.lengths.push((key_end - start, value_len));
     }
 
+    /// Adds a row whose value is encoded when it is first read, which for a large one should be without the lock.
+    pub(crate) fn defer(&mut self, key: &[u8], encode: impl FnOnce() -> Vec<u8> + Send + 'static) {
+        let value = DeferredValue::new(Box::new(encode));
+        self.deferred.push((self.lengths.len(), Arc::new(value)));
+        self.bytes.extend(key);
+        self.lengths.push((key.len(), None));
+    }
+
     /// Memory use in bytes.
     #[must_use]
     pub fn size(&self) -> usize {
-        self.bytes.capacity() + size_of_val(self.lengths.as_slice())
+        self.bytes.capacity()
+            + size_of_val(self.lengths.as_slice())
+            + self.deferred.len() * DEFERRED_LEN
     }
 
     /// Iterates over keys and values. A `None` value is a deletion.
     pub fn iter(&self) -> impl Iterator<Item = (&[u8], Option<&[u8]>)> {
         let mut rest = self.bytes.as_slice();
         let mut take = move |len: usize| rest.split_off(..len).expect("lengths match the buffer");
+        let mut deferred = self.deferred.iter().peekable();
+
         self.lengths
             .iter()
-            .map(move |(key, value)| (take(*key), value.map(&mut take)))
+            .enumerate()
+            .map(move |(position, (key, value))| {
+                let key = take(*key);
+                match deferred.next_if(|(at, _)| *at == position) {
+                    Some((_, value)) => (key, Some(value.as_slice())),
+                    None => (key, value.map(&mut take)),
+                }
+            })
     }
 }
 

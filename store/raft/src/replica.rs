@@ -58,7 +58,7 @@ impl<R: Replicated> AnyReplica for TimedLock<R> {
         payload: &[u8],
         upgrade: &Upgrade,
     ) -> io::Result<AppliedEntry<ApplyResponse>> {
-        let mut entry = R::prepare(payload);
+        let mut entry = R::prepare(payload, self);
 
         let mut replica = self.lock();
         if replica.is_poisoned() {

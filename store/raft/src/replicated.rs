@@ -7,6 +7,8 @@ use std::sync::Arc;
 use leasehold_proto::v1::RaftLineage;
 use leasehold_store_core::row::{RowError, Rows};
 
+use crate::timed_lock::TimedLock;
+
 /// The result of applying one entry.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AppliedEntry<O> {
@@ -28,7 +30,7 @@ pub trait SideRecord: Send + Sync {
 
 /// A state machine replicated by Raft. It is shared with readers as `Arc<TimedLock<R>>`, which is never locked
 /// across an await.
-pub trait Replicated: Send + 'static {
+pub trait Replicated: Sized + Send + 'static {
     /// The result returned to an entry's proposer.
     type Outcome: Send + 'static;
 
@@ -38,8 +40,8 @@ pub trait Replicated: Send + 'static {
     /// A decoded payload.
     type Entry;
 
-    /// Does the part of applying an entry that needs no state, and therefore no lock.
-    fn prepare(payload: &[u8]) -> Self::Entry;
+    /// Does the part of applying an entry that need not hold the lock. All earlier entries have been applied.
+    fn prepare(payload: &[u8], replica: &TimedLock<Self>) -> Self::Entry;
 
     /// Applies one committed entry deterministically. An invalid payload must produce an outcome rather than a panic.
     /// The caller drops what is left of the entry after it has released the lock.

@@ -43,7 +43,7 @@ impl Replicated for Counter {
     type Entry = ();
     const FORMAT: u32 = 1;
 
-    fn prepare(_: &[u8]) {}
+    fn prepare(_: &[u8], _: &TimedLock<Self>) {}
 
     fn apply(&mut self, index: u64, _: u64, (): &mut ()) -> AppliedEntry<()> {
         self.0 += 1;

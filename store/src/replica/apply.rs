@@ -6,11 +6,11 @@ use leasehold_model::network::Network;
 use leasehold_proto::types::LogIndex;
 use leasehold_proto::v1::RaftLineage;
 use leasehold_store_core::machine::{
-    CommandBatch, CommandError, FORMAT_PREVIOUS_RELEASE, FORMAT_VERSION, Machine, Outcome,
-    ParsedNetworks, lease_of_row,
+    CommandBatch, CommandError, FORMAT_PREVIOUS_RELEASE, FORMAT_VERSION, Machine, NetworkPlans,
+    Outcome, lease_of_row,
 };
 use leasehold_store_core::row::RowError;
-use leasehold_store_raft::{AppliedEntry, Replicated, SideRecord};
+use leasehold_store_raft::{AppliedEntry, Replicated, SideRecord, TimedLock};
 
 use super::Replica;
 use crate::clock;
@@ -20,12 +20,12 @@ use crate::search::SearchIndex;
 impl Replicated for Replica {
     type Outcome = Vec<Outcome>;
     type State = Machine;
-    type Entry = Result<(CommandBatch, ParsedNetworks), CommandError>;
+    type Entry = Result<(CommandBatch, NetworkPlans), CommandError>;
     const FORMAT: u32 = FORMAT_VERSION;
 
-    fn prepare(payload: &[u8]) -> Self::Entry {
+    fn prepare(payload: &[u8], replica: &TimedLock<Self>) -> Self::Entry {
         let batch = CommandBatch::decode(payload)?;
-        let networks = ParsedNetworks::of(&batch);
+        let networks = NetworkPlans::of(&batch, || replica.lock().machine.active_network());
         Ok((batch, networks))
     }
 
@@ -51,11 +51,12 @@ impl Replicated for Replica {
         let index = LogIndex(log_index);
         let known_losses = self.machine.data_loss().len();
         self.last_unix_ms = batch.unix_ms;
+        self.applied_at = clock::now();
         let known_event = self.machine.last_event();
         let network_before = self.machine.network().cloned();
         let (mut applied, changes) =
             self.machine
-                .apply_parsed(index, batch, networks, self.history.is_some());
+                .apply_planned(index, batch, networks, self.history.is_some());
         for violation in &applied.violations {
             // Log reference: A store node found an inconsistency in its state, and skipped the affected record. It
             // keeps running. Save a backup, and report a bug with this message.
@@ -132,6 +133,7 @@ impl Replicated for Replica {
         let old = std::mem::replace(&mut self.machine, machine);
         self.records.get_or_insert_default();
         self.last_unix_ms = 0;
+        self.applied_at = clock::now();
         self.load_wall_clock();
         self.changed_leases = None;
         self.search_index = SearchIndex::default();

@@ -90,6 +90,8 @@ pub(crate) struct Replica {
     old_networks: Vec<Arc<Network>>,
     /// Wall-clock time of the last applied entry; 0 if unknown.
     last_unix_ms: u64,
+    /// When the machine last applied an entry, or was loaded.
+    applied_at: LocalTime,
     /// The session manager's count of liveness and link changes when `states` was last refreshed.
     liveness_seen: u64,
     refreshed_at: LocalTime,
@@ -146,6 +148,7 @@ impl Replica {
             node_file: NodeFile::default(),
             old_networks: Vec::new(),
             last_unix_ms: 0,
+            applied_at: clock::now(),
             liveness_seen: 0,
             refreshed_at: LocalTime::ZERO,
             clock: None,

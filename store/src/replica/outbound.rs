@@ -4,10 +4,10 @@
 //! a reader that exceeds either limit is disconnected.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicUsize, Ordering};
 
 use futures::stream::{self, Stream};
-use leasehold_model::session::FromStore;
+use leasehold_model::session::{FromStore, StreamEncoder};
 use leasehold_proto::v1;
 use tokio::sync::{Notify, mpsc};
 use tokio_util::sync::CancellationToken;
@@ -23,6 +23,8 @@ const PAUSE_DIVISOR: usize = 8;
 /// State shared by both ends.
 #[derive(Debug, Default)]
 pub(crate) struct QueueState {
+    /// The level in the frontend's Hello.
+    pub(crate) level: AtomicU32,
     /// Records queued.
     records: AtomicUsize,
     /// Whether the session manager has been asked to pause.
@@ -58,6 +60,7 @@ pub(crate) enum PushResult {
 #[derive(Debug)]
 pub(crate) struct Queue {
     receiver: mpsc::Receiver<FromStore>,
+    encoder: StreamEncoder,
     pub(crate) state: Arc<QueueState>,
 }
 
@@ -69,7 +72,11 @@ pub(crate) fn outbound() -> (Outbound, Queue) {
             sender,
             state: Arc::clone(&state),
         },
-        Queue { receiver, state },
+        Queue {
+            receiver,
+            encoder: StreamEncoder::default(),
+            state,
+        },
     )
 }
 
@@ -130,7 +137,10 @@ impl Queue {
                 message = queue.receiver.recv() => message?,
             };
             queue.on_dequeue(&message, &resume);
-            Some((Ok(v1::StoreMessage::from(&message)), Some((queue, resume))))
+
+            let level = queue.state.level.load(Ordering::Relaxed);
+            let encoded = queue.encoder.encode(&message, level);
+            Some((Ok(encoded), Some((queue, resume))))
         })
     }
 

@@ -6,11 +6,13 @@
 
 use std::pin::Pin;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use futures::{Stream, StreamExt};
 use leasehold_model::session::{
-    FRONTEND_LEVEL, FromStore, Hello, PROTOCOL_VERSION, RefusalReason, Refused, ToStore,
+    FRONTEND_LEVEL_PREVIOUS_RELEASE, FromStore, Hello, PROTOCOL_VERSION, RefusalReason, Refused,
+    ToStore,
 };
 use leasehold_proto::process::PREVIOUS_RELEASE;
 use leasehold_proto::types::FrontendId;
@@ -104,7 +106,7 @@ impl FrontendSession for SessionService {
         let hellos = Arc::clone(&self.hellos);
         tokio::spawn(async move {
             let mut messages = request.into_inner();
-            match read_hello(&mut messages, &caller, &hellos, &replica).await {
+            match read_hello(&mut messages, &caller, &hellos, &replica, &state).await {
                 Ok(hello)
                     if hello.resume_epoch.is_none()
                         && opens_too_often(&replica, &hello.frontend) =>
@@ -262,6 +264,7 @@ async fn read_hello(
     caller: &Caller,
     hellos: &Hellos,
     replica: &SharedReplica,
+    state: &QueueState,
 ) -> Result<Hello, NoHello> {
     let protocol = |detail: &str| NoHello::refused(RefusalReason::Protocol, detail);
     let first = match tokio::time::timeout(HELLO_TIMEOUT, messages.message()).await {
@@ -289,7 +292,7 @@ async fn read_hello(
 
     let frontend =
         FrontendId::new(&hello.frontend).map_err(|error| protocol(&error.to_string()))?;
-    if hello.level < FRONTEND_LEVEL {
+    if hello.level < FRONTEND_LEVEL_PREVIOUS_RELEASE {
         let detail = format!(
             "frontend `{frontend}` runs a release before {PREVIOUS_RELEASE}, which this store does not serve: upgrade the \
              frontend; see \"Upgrade an older release\" in docs/guides/maintenance.md"
@@ -298,6 +301,7 @@ async fn read_hello(
         return Err(NoHello::refused(RefusalReason::Forbidden, &detail));
     }
     replica.lock().outdated_frontends.remove(&frontend);
+    state.level.store(hello.level, Ordering::Relaxed);
 
     match ToStore::try_from(&first) {
         Ok(ToStore::Hello(valid)) => {

@@ -6,7 +6,7 @@ use leasehold_model::host::{HostEvent, Reservation};
 use leasehold_model::network::Network;
 use leasehold_model::session::{
     BatchOutcome, FromStore, Heartbeat, Hello, PreviousSession, RangeRequest, RefusalReason,
-    Refused, SessionBatch, StoreEvent, ToStore, Welcome,
+    Refused, SessionBatch, StoreEvent, StreamDecoder, ToStore, Welcome,
 };
 use leasehold_proto::lease::{Lease, LeaseUpdate, UpdateKind};
 use leasehold_proto::reconfigure::{ReconfigureCommand, ReconfigureSecret};
@@ -31,6 +31,7 @@ use tonic::{Status, Streaming};
 pub(crate) struct Connection {
     pub(crate) sender: mpsc::Sender<v1::FrontendMessage>,
     pub(crate) stream: Streaming<v1::StoreMessage>,
+    decoder: StreamDecoder,
 }
 
 impl Connection {
@@ -41,7 +42,11 @@ impl Connection {
             .session(ReceiverStream::new(receiver))
             .await?
             .into_inner();
-        Ok(Self { sender, stream })
+        Ok(Self {
+            sender,
+            stream,
+            decoder: StreamDecoder::default(),
+        })
     }
 
     pub(crate) async fn send_message(&self, message: &ToStore) -> bool {
@@ -53,7 +58,7 @@ impl Connection {
         let message = tokio::time::timeout(TIMEOUT, self.stream.message())
             .await
             .expect("no message from the store");
-        message.ok()?.map(|m| FromStore::try_from(&m).unwrap())
+        message.ok()?.map(|m| self.decoder.decode(&m).unwrap())
     }
 
     /// Expects to be refused.
@@ -247,7 +252,7 @@ impl Frontend {
                     .ranges
                     .iter()
                     .filter(|r| r.owner == self.epoch && !r.closed);
-                self.ranges.extend(own.map(|r| r.range));
+                self.ranges.extend(own.flat_map(|r| r.ranges.iter()));
                 self.loaded |= chunk.done.is_some();
                 self.index = self.index.max(chunk.done.unwrap_or_default());
             }
@@ -279,10 +284,12 @@ impl Frontend {
                 self.leases.insert(lease.prefix, lease);
             }
             StoreEvent::Range(range) if range.owner == self.epoch && !range.closed => {
-                self.ranges.insert(range.range);
+                self.ranges.extend(range.ranges.iter());
             }
             StoreEvent::Range(range) => {
-                self.ranges.remove(&range.range);
+                for range in range.ranges.iter() {
+                    self.ranges.remove(&range);
+                }
             }
             StoreEvent::Network(network) => self.network = Some(network),
             StoreEvent::Forgotten(_)

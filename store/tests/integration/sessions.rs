@@ -4,7 +4,7 @@ use super::ca::TestCa;
 use super::cluster::{Cluster, network, until};
 use super::frontend::{Connection, Frontend};
 use leasehold_model::session::{
-    FRONTEND_LEVEL, FromStore, PROTOCOL_VERSION, RefusalReason, ToStore,
+    FRONTEND_LEVEL_PREVIOUS_RELEASE, FromStore, PROTOCOL_VERSION, RefusalReason, ToStore,
 };
 use leasehold_proto::v1;
 use leasehold_proto_grpc::identity::Role;
@@ -360,7 +360,7 @@ async fn a_frontend_before_the_previous_release_is_told_to_upgrade() {
     cluster.apply_network(network()).await;
     let mut hello = v1::FrontendMessage::from(&Frontend::new("fe-a").hello());
     if let Some(v1::frontend_message::Body::Hello(hello)) = &mut hello.body {
-        hello.level = FRONTEND_LEVEL - 1;
+        hello.level = FRONTEND_LEVEL_PREVIOUS_RELEASE - 1;
     }
 
     let channel = cluster.channel(&cluster.leader().await, Role::Frontend, "fe-a");

@@ -414,7 +414,7 @@ impl Fixture {
             index: range_index,
         };
         self.event(StoreEvent::Range(RangeRecord {
-            range,
+            ranges: range.into(),
             owner,
             frontend,
             closed,

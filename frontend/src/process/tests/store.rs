@@ -275,7 +275,7 @@ impl Ledger {
                 self.next_range_index += 1;
                 let frontend = Some(FrontendId::new("fe-a").unwrap());
                 let record = RangeRecord {
-                    range,
+                    ranges: range.into(),
                     owner: self.epoch,
                     frontend,
                     closed: false,

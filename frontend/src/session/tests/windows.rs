@@ -45,10 +45,11 @@ async fn load_does_not_wait_for_window_updates() {
     let (_sender, call) = open(&mut session, &mut store, 7).await;
     silent.store(true, Ordering::SeqCst);
     let range = |index| RangeRecord {
-        range: RangeId {
+        ranges: RangeId {
             pool: PoolId(u32::MAX),
             index: u64::MAX - index,
-        },
+        }
+        .into(),
         owner: Epoch(u64::MAX),
         frontend: Some(FrontendId::new("a-frontend-with-a-rather-long-name").unwrap()),
         closed: false,

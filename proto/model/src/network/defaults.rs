@@ -1,13 +1,14 @@
 //! Network configuration defaults that depend on other values. Constant defaults are in `keys`.
 
+use super::difference::without_lists;
 use super::error::{Item, NetworkError};
 use super::keys::{self, fill, missing};
 use crate::pool::{Geometry, LARGE_SLOTS};
+use hashbrown::HashMap;
 use leasehold_proto::convert;
 use leasehold_proto::time::Lifetime;
 use leasehold_proto::types::IaKind;
 use leasehold_proto::v1;
-use std::collections::BTreeMap;
 use std::ops::Range;
 
 /// Preferred lifetime: one day. This is long enough to keep renewals cheap, and short enough to change an option within
@@ -49,7 +50,7 @@ pub fn fill_defaults(wire: &mut v1::Network) {
         wire.relay_supplied = RELAY_SUPPLIED.to_vec();
     }
 
-    let mut link_lifetimes = BTreeMap::new();
+    let mut link_lifetimes = HashMap::new();
     for link in &wire.links {
         link_lifetimes
             .entry(link.name.as_str())
@@ -78,7 +79,7 @@ pub fn fill_defaults(wire: &mut v1::Network) {
 /// The default range size depends on the pool's size. Changing it creates a new pool generation, which rewrites every
 /// lease and regrants every range.
 pub(super) fn keep_range_sizes(wire: &mut v1::Network, active: Option<&v1::Network>) {
-    let mut by_link: BTreeMap<&str, Vec<&v1::Pool>> = BTreeMap::new();
+    let mut by_link: HashMap<&str, Vec<&v1::Pool>> = HashMap::new();
     for old in active.iter().flat_map(|network| &network.pools) {
         by_link.entry(&old.link).or_default().push(old);
     }
@@ -129,9 +130,9 @@ pub fn fill_implicit_defaults(wire: &mut v1::Network) {
 
 /// Reports every required field that has no value. A stored configuration must mean the same to every release, even
 /// if defaults change.
-pub fn check_complete(wire: &v1::Network) -> Result<(), Vec<NetworkError>> {
+pub fn check_complete(whole: &v1::Network) -> Result<(), Vec<NetworkError>> {
     // Key accessors require `&mut`.
-    let mut wire = wire.clone();
+    let mut wire = without_lists(whole);
     let mut errors = Vec::new();
     let mut report = |item, fields: Vec<&'static str>| {
         errors.extend(fields.into_iter().map(|field| {
@@ -152,8 +153,8 @@ pub fn check_complete(wire: &v1::Network) -> Result<(), Vec<NetworkError>> {
         missing(keys::TIMING, wire.timing.get_or_insert_default()),
     );
     report(Item::Global, missing(keys::SERVER, &mut wire));
-    for (i, pool) in wire.pools.iter_mut().enumerate() {
-        report(Item::Pool(i), missing(keys::POOL, pool));
+    for (i, pool) in whole.pools.iter().enumerate() {
+        report(Item::Pool(i), missing(keys::POOL, &mut pool.clone()));
     }
     for (i, relationship) in wire.relationships.iter_mut().enumerate() {
         report(

@@ -145,7 +145,8 @@ impl Network {
             .find(|pool| configured_name(&pool.name) == name)
     }
 
-    fn pools_on(&self, link: LinkId) -> impl Iterator<Item = &Pool> {
+    /// The pools of a link.
+    pub fn pools_on(&self, link: LinkId) -> impl Iterator<Item = &Pool> {
         self.indexes
             .pools_by_link
             .get(&link)

@@ -11,6 +11,7 @@ pub mod auto;
 mod check;
 mod clients;
 mod defaults;
+pub mod difference;
 mod error;
 mod frontends;
 mod hosts;

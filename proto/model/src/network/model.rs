@@ -8,6 +8,7 @@ use crate::line::IdentifyBy;
 use crate::lookup::LinkLookup;
 use crate::options::Options;
 use crate::pool::Pool;
+use hashbrown::HashMap;
 use leasehold_proto::lifetimes::Timing;
 use leasehold_proto::types::IaKind;
 use leasehold_proto::types::{Duid, FrontendId, LinkId, PoolId, Prefix, RelationshipId};
@@ -329,7 +330,7 @@ impl Network {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Indexes {
     pub(super) links: BTreeMap<LinkId, usize>,
-    pub(super) link_names: BTreeMap<String, usize>,
+    pub(super) link_names: HashMap<String, usize>,
     /// Maps on-link prefixes to links. Nested prefixes are omitted.
     pub(super) on_link: BTreeMap<Prefix, usize>,
     pub(super) pools: BTreeMap<PoolId, usize>,
@@ -368,7 +369,11 @@ impl Indexes {
 
         Self {
             links: index_by(links, |link| link.id),
-            link_names: index_by(links, |link| link.name.clone()),
+            link_names: links
+                .iter()
+                .map(|link| link.name.clone())
+                .zip(0..)
+                .collect(),
             on_link: on_link.into_iter().collect(),
             pools: index_by(pools, |pool| pool.id),
             pool_starts: Vec::from_iter(index_by(pools, |pool| pool.geometry.first_bits())),

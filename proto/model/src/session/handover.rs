@@ -79,10 +79,10 @@ pub struct Unseen {
 
 /// Converts a configuration that a store has already validated.
 pub(super) fn network(
-    raw: &v1::Network,
+    raw: v1::Network,
     unexpanded: Option<&v1::Unexpanded>,
 ) -> Result<Arc<Network>, ConvertError> {
-    let mut network = Network::from_wire(raw).map_err(|errors| {
+    let mut network = Network::try_from(raw).map_err(|errors| {
         let messages: Vec<String> = errors.iter().map(ToString::to_string).collect();
         ConvertError::Network(messages.join("; "))
     })?;
@@ -150,7 +150,7 @@ impl TryFrom<&v1::HandoverHeader> for HandoverHeader {
     fn try_from(raw: &v1::HandoverHeader) -> Result<Self, ConvertError> {
         Ok(Self {
             network: network(
-                required(raw.network.as_ref(), "header.network")?,
+                required(raw.network.clone(), "header.network")?,
                 raw.unexpanded.as_ref(),
             )?,
             secret: raw

@@ -11,9 +11,11 @@ mod wire;
 pub use handover::{Handover, HandoverHeader, Span, Unseen};
 pub use predecessor::{FileAuthor, JournalSummary, Predecessor, SavedPosition, WorkingSet};
 pub use previous::PreviousSession;
+pub use wire::{StreamDecoder, StreamEncoder};
 
 use crate::host::{HostEvent, HostKey};
 use crate::network::Network;
+use crate::range_block::RangeBlock;
 use leasehold_proto::lease::{Lease, LeaseExtra, LeaseUpdate};
 use leasehold_proto::reconfigure::{ReconfigureCommand, ReconfigureSecret};
 use leasehold_proto::registration::{Registration, RegistrationUpdate};
@@ -33,8 +35,11 @@ pub use leasehold_proto::v1::InterfaceHealth;
 pub const PROTOCOL_VERSION: u32 = 3;
 
 /// Increases with each release whose networks, hosts or messages an earlier frontend would misread, because it ignores
-/// unknown Protobuf fields. The store refuses frontends below the level of the previous release, which is the same.
-pub const FRONTEND_LEVEL: u32 = 4;
+/// unknown Protobuf fields.
+pub const FRONTEND_LEVEL: u32 = 5;
+
+/// The level of the previous release. The store refuses frontends below it.
+pub const FRONTEND_LEVEL_PREVIOUS_RELEASE: u32 = 4;
 
 /// From a frontend to the store.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -373,10 +378,10 @@ pub struct LoadChunk {
     pub done: Option<LogIndex>,
 }
 
-/// The record of a range, as sent to all sessions of its relationship.
+/// The record that some ranges share, as sent to all sessions of their relationship.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RangeRecord {
-    pub range: RangeId,
+    pub ranges: RangeBlock,
     /// `Epoch::NONE` if unowned.
     pub owner: Epoch,
     /// The owner's frontend, if any.
@@ -387,6 +392,26 @@ pub struct RangeRecord {
     pub fresh: bool,
     /// Nothing can be adopted in the range (R7), so its owner was granted another one for new clients.
     pub replaced: bool,
+}
+
+impl RangeRecord {
+    /// Adds the ranges of a later record, if that means the same as applying one after the other. Returns whether it did.
+    pub fn append(&mut self, later: &Self) -> bool {
+        let is_alike = *self
+            == Self {
+                ranges: self.ranges,
+                ..later.clone()
+            };
+        is_alike && self.ranges.append(later.ranges)
+    }
+
+    /// One record for each range.
+    pub fn split(&self) -> impl Iterator<Item = Self> {
+        self.ranges.iter().map(|range| Self {
+            ranges: range.into(),
+            ..self.clone()
+        })
+    }
 }
 
 /// The part of one log entry that concerns one session.
@@ -405,7 +430,7 @@ pub enum StoreEvent {
     Lease(Arc<Lease>),
     /// The store has dropped the record of this free lease.
     Forgotten(Arc<Lease>),
-    /// A range was granted, closed, returned or reopened.
+    /// Ranges were granted, closed, returned or reopened.
     Range(RangeRecord),
     /// Reports whether a pool has run out of ranges for this session.
     PoolExhausted { pool: PoolId, exhausted: bool },

@@ -70,6 +70,11 @@ pub enum Command {
         /// Who applies it, when and why.
         about: v1::VersionNote,
     },
+    /// A new network configuration that is based on the active one as written. Requires format 7.
+    ChangeNetwork {
+        difference: Box<v1::NetworkDifference>,
+        about: v1::VersionNote,
+    },
     /// Stores the text of a retained version of the network. Requires format 4.
     SaveSource(v1::NetworkSource),
     /// Records that an operator's file now describes this version of the network. Requires format 7.
@@ -367,6 +372,12 @@ impl Command {
             Body::Session(b) => Self::Session(Arc::new(SessionBatch::try_from(&b)?)),
             Body::SaveSource(source) => Self::SaveSource(source),
             Body::AdoptVersion(version) => Self::AdoptVersion(version),
+            Body::ChangeNetwork(change) => Self::ChangeNetwork {
+                difference: change
+                    .difference
+                    .ok_or(ConvertError::Missing("difference"))?,
+                about: change.about.unwrap_or_default(),
+            },
             Body::Network(n) => Self::ApplyNetwork {
                 expected_version: n.expected_version,
                 network: Box::new(n.network.ok_or(ConvertError::Missing("network"))?),
@@ -405,16 +416,8 @@ impl Command {
             Self::SkipRecovery => Body::SkipRecovery(v1::SkipRecovery {}),
             Self::OpenPools(pools) => Body::OpenPools(pools.clone()),
             Self::Vouch(vouch) => Body::Vouch(vouch.to_wire()),
-            Self::DeclareDown { frontend, newest } => Body::DeclareDown(v1::DeclareDown {
-                frontend: frontend.as_str().to_owned(),
-                withdraw: false,
-                newest: newest.0,
-            }),
-            Self::WithdrawDown { frontend } => Body::DeclareDown(v1::DeclareDown {
-                frontend: frontend.as_str().to_owned(),
-                withdraw: true,
-                newest: Epoch::NONE.0,
-            }),
+            Self::DeclareDown { frontend, newest } => declaration(frontend, Some(*newest)),
+            Self::WithdrawDown { frontend } => declaration(frontend, None),
             Self::Drain { frontend, on } => Body::Drain(v1::DrainFrontend {
                 frontend: frontend.as_str().to_owned(),
                 on: *on,
@@ -462,6 +465,10 @@ impl Command {
             Self::Session(batch) => Body::Session(batch.as_ref().into()),
             Self::SaveSource(source) => Body::SaveSource(source.clone()),
             Self::AdoptVersion(version) => Body::AdoptVersion(*version),
+            Self::ChangeNetwork { difference, about } => Body::ChangeNetwork(v1::ChangeNetwork {
+                difference: Some(difference.clone()),
+                about: Some(about.clone()),
+            }),
             Self::ApplyNetwork {
                 expected_version,
                 network,
@@ -474,6 +481,15 @@ impl Command {
         };
         v1::Command { body: Some(body) }
     }
+}
+
+/// Declares a frontend down up to its `newest` session, or withdraws that.
+fn declaration(frontend: &FrontendId, newest: Option<Epoch>) -> v1::command::Body {
+    v1::command::Body::DeclareDown(v1::DeclareDown {
+        frontend: frontend.as_str().to_owned(),
+        withdraw: newest.is_none(),
+        newest: newest.unwrap_or(Epoch::NONE).0,
+    })
 }
 
 impl Bootstrap {

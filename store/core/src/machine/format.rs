@@ -164,6 +164,10 @@ rules_since! { 7:
     declines_end_promises,
     /// A client that keeps renewing on two links has its name on both.
     names_span_links,
+    /// A row holds a block of ranges, and a block counts as one change towards [`STEP_MAX`].
+    has_range_blocks,
+    /// A network can be given as its difference from the active one.
+    has_network_differences,
 }
 
 /// Maximum due leases handled per apply, and maximum leases freed per relationship. While work remains, the leader

@@ -37,7 +37,7 @@ pub use outcome::{
     Applied, Audience, Change, ChangedRecord, CredentialRefusal, DeclareRefusal, Event, HeldChange,
     NetworkRefusal, Outcome, OverrideRefusal, ReconfigureRefusal, RecordKey,
 };
-pub use prepared::ParsedNetworks;
+pub use prepared::NetworkPlans;
 pub use replica::hooks::hook_event_type;
 pub use replica::pool_view::{ClosedUntil, PoolFill, PoolShare, PoolView};
 pub use replica::queries::{RangeStatus, RangeView, SessionView};
@@ -49,9 +49,9 @@ pub use rules::hosts::find::{Renumbered, check_store_hosts};
 pub use rules::hosts::obstacles::Obstacle;
 pub use rules::leases::adoption::Promiser;
 pub use rules::names::{NAMES_PER_BATCH, NameJob};
-pub use rules::network::acceptance::accept_network;
+pub use rules::network::acceptance::{AcceptedNetwork, accept_network};
 pub use rules::network::consequences::Preview;
-pub use rules::network::versions::{ActiveNetwork, SOURCE_BYTES_MAX, is_same_network};
+pub use rules::network::versions::{ActiveNetwork, SOURCE_BYTES_MAX};
 pub(crate) use rules::recovery::data_loss::SessionOrigin;
 pub use tables::{
     Conflict, ConflictKind, Counters, DataLoss, EVENTS_MAX, Hook, HookEvent, HookTable,

@@ -1,51 +1,67 @@
-//! The part of applying a log entry that needs no state. Parsing, copying and freeing a large network take longer than
-//! installing it, and can be done while others use the state machine.
+//! The part of applying a log entry that needs no lock. Validating a large network takes longer than installing it, and
+//! can be done while others use the state machine.
 
 use super::command::{Command, CommandBatch};
 use super::outcome::NetworkRefusal;
-use super::rules::network::acceptance::parse_written;
-use leasehold_model::network::Network;
-use leasehold_proto::v1;
+use super::rules::network::plan::Plan;
+use super::rules::network::versions::ActiveNetwork;
+use std::collections::VecDeque;
 
-/// The networks of one batch, in the order of its commands.
-#[derive(Debug)]
-pub struct ParsedNetworks {
-    networks: Vec<ParsedNetwork>,
-    used: usize,
+/// The plans for the networks of one batch, in the order of its commands.
+#[derive(Debug, Default)]
+pub struct NetworkPlans {
+    /// The version that was active when they were made.
+    base_version: Option<u64>,
+    plans: VecDeque<Result<Plan, NetworkRefusal>>,
 }
 
-#[derive(Debug)]
-struct ParsedNetwork {
-    /// `None` once its command was applied.
-    validated: Option<Result<Network, NetworkRefusal>>,
-    /// A copy for the history of versions. It stays here, so that the owner of the batch frees it.
-    written: v1::Network,
-}
-
-impl ParsedNetworks {
+impl NetworkPlans {
+    /// `active` is called only if the batch has a network.
     #[must_use]
-    pub fn of(batch: &CommandBatch) -> Self {
-        let mut networks = Vec::new();
-        for command in &batch.commands {
-            if let Command::ApplyNetwork { network, .. } = command {
-                networks.push(ParsedNetwork {
-                    validated: Some(parse_written(network)),
-                    written: v1::Network::clone(network),
-                });
-            }
+    pub fn of(batch: &CommandBatch, active: impl FnOnce() -> Option<ActiveNetwork>) -> Self {
+        let has_network = |command| {
+            matches!(
+                command,
+                &Command::ApplyNetwork { .. } | &Command::ChangeNetwork { .. }
+            )
+        };
+        if !batch.commands.iter().any(has_network) {
+            return Self::default();
         }
-        Self { networks, used: 0 }
+
+        let active = active();
+        let plans = batch
+            .commands
+            .iter()
+            .filter_map(|command| plan(command, active.as_ref()));
+        Self {
+            plans: plans.collect(),
+            base_version: active.as_ref().map(ActiveNetwork::version),
+        }
     }
 
-    /// The next network, validated and as written.
+    /// The plan for the next command with a network.
     ///
     /// # Panics
-    /// If these are the networks of another batch, which has fewer.
-    pub(super) fn take_next(&mut self) -> (Result<Network, NetworkRefusal>, &mut v1::Network) {
-        let next = &mut self.networks[self.used];
-        self.used += 1;
+    /// If `command` has none.
+    pub(super) fn take(
+        &mut self,
+        command: &Command,
+        active: Option<&ActiveNetwork>,
+    ) -> Result<Plan, NetworkRefusal> {
+        // An earlier command of the batch may have changed the network.
+        let is_current = self.base_version == active.map(ActiveNetwork::version);
+        let prepared = self.plans.pop_front().filter(|_| is_current);
+        prepared
+            .or_else(|| plan(command, active))
+            .expect("the command has a network")
+    }
+}
 
-        let validated = next.validated.take().expect("each network is taken once");
-        (validated, &mut next.written)
+fn plan(command: &Command, active: Option<&ActiveNetwork>) -> Option<Result<Plan, NetworkRefusal>> {
+    match command {
+        Command::ApplyNetwork { network, .. } => Some(Plan::of_network(*network.clone())),
+        Command::ChangeNetwork { difference, .. } => Some(Plan::of_difference(active, difference)),
+        _ => None,
     }
 }

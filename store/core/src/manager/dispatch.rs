@@ -5,7 +5,6 @@ use super::eviction::has_ended;
 use super::state::{ManagerOutput, SessionManager};
 use super::survivors::Survivors;
 use crate::machine::{Applied, Event, Machine, Outcome, SessionView};
-use leasehold_model::network::Network;
 use leasehold_model::session::{FromStore, RefusalReason, Refused, StoreEvent, ToStore};
 use leasehold_proto::time::LocalTime;
 use leasehold_proto::types::{Epoch, FrontendId, LogIndex};
@@ -23,7 +22,7 @@ impl SessionManager {
         self.history.clear();
         self.history.init_floor(machine.applied());
         self.joined.clear();
-        self.set_network(machine.network().cloned());
+        self.network = machine.network().cloned();
     }
 
     /// Starts serving sessions. Call once this node is the leader and has applied all previously committed entries.
@@ -40,7 +39,7 @@ impl SessionManager {
         };
 
         self.history.init_floor(machine.applied());
-        self.set_network(machine.network().cloned());
+        self.network = machine.network().cloned();
 
         // Do not presume a frontend live if it stopped cleanly, was declared down, is past its deadline or never had
         // a session, because its partner would keep deferring to it.
@@ -305,18 +304,6 @@ impl SessionManager {
         }
     }
 
-    fn set_network(&mut self, network: Option<Arc<Network>>) {
-        self.relationships_by_link.clear();
-        if let Some(network) = &network {
-            let links = network
-                .links
-                .iter()
-                .map(|link| (link.id, network.relationships_on(link.id).collect()));
-            self.relationships_by_link.extend(links);
-        }
-        self.network = network;
-    }
-
     /// All frontends in the configuration's relationships.
     fn partners(&self) -> impl Iterator<Item = FrontendId> {
         let relationships = self.network.iter().flat_map(|n| n.relationships.iter());
@@ -362,7 +349,7 @@ impl SessionManager {
         for frontend in &joined {
             self.joined.insert(frontend.clone(), index);
         }
-        self.set_network(Some(Arc::clone(latest)));
+        self.network = Some(Arc::clone(latest));
 
         if self.leading {
             let partners: Vec<FrontendId> = self.partners().collect();
@@ -370,8 +357,8 @@ impl SessionManager {
                 self.liveness.track(frontend);
             }
             let frontends = partners.into_iter().collect();
-            let links = latest.links.iter().map(|l| l.id).collect();
-            self.links.retain(&frontends, &links);
+            self.links
+                .retain(&frontends, |link| latest.link(link).is_some());
             self.relays.retain(&frontends);
             self.liveness.mark_changed();
         }

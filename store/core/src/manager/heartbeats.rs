@@ -166,8 +166,14 @@ impl SessionManager {
 
     /// The relationships that serve a link.
     pub fn relationships_on(&self, link: LinkId) -> impl Iterator<Item = &Relationship> {
-        let ids = self.relationships_by_link.get(&link).into_iter().flatten();
-        ids.filter_map(|id| self.network.as_ref()?.relationship(*id))
+        let network = self
+            .network
+            .as_ref()
+            .filter(|network| network.link(link).is_some());
+        network.into_iter().flat_map(move |network| {
+            let ids = BTreeSet::from_iter(network.relationships_on(link));
+            ids.into_iter().filter_map(|id| network.relationship(id))
+        })
     }
 
     /// A frontend's partners in the relationships that serve `link`.

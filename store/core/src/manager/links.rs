@@ -145,9 +145,13 @@ impl Links {
     }
 
     /// Drops frontends and links that are no longer configured.
-    pub(super) fn retain(&mut self, frontends: &BTreeSet<FrontendId>, links: &BTreeSet<LinkId>) {
+    pub(super) fn retain(
+        &mut self,
+        frontends: &BTreeSet<FrontendId>,
+        has_link: impl Fn(LinkId) -> bool,
+    ) {
         self.states
-            .retain(|(frontend, link), _| frontends.contains(frontend) && links.contains(link));
+            .retain(|(frontend, link), _| frontends.contains(frontend) && has_link(*link));
         self.changed = true;
     }
 

@@ -6,7 +6,7 @@ use super::connection::ConnectionId;
 use super::state::{ManagerOutput, SessionManager};
 use crate::machine::Machine;
 use leasehold_model::session::{FromStore, Inquiry, Referral};
-use leasehold_proto::types::{Epoch, PoolId, RangeId};
+use leasehold_proto::types::{Epoch, PoolId};
 
 impl SessionManager {
     /// Drops a referral that cannot be delivered. The client's retransmission causes another.
@@ -55,16 +55,5 @@ fn range_owner(inquiry: &Inquiry, machine: &Machine) -> Option<Epoch> {
         .network()?
         .pool(inquiry.pool)?
         .range_of(inquiry.prefix)?;
-    let record = machine.owned_ranges_above(preceding(range)).next()?;
-    (record.range == range && !record.closed).then_some(record.owner)
-}
-
-fn preceding(RangeId { pool, index }: RangeId) -> Option<RangeId> {
-    Some(match index.checked_sub(1) {
-        Some(index) => RangeId { pool, index },
-        None => RangeId {
-            pool: PoolId(pool.0.checked_sub(1)?),
-            index: u64::MAX,
-        },
-    })
+    machine.open_range_owner(range)
 }

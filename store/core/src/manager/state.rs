@@ -11,7 +11,7 @@ use crate::machine::Command;
 use leasehold_model::network::Network;
 use leasehold_model::session::{FromStore, Heartbeat, RefusalReason, Refused};
 use leasehold_proto::time::LocalTime;
-use leasehold_proto::types::{Epoch, FrontendId, LinkId, LogIndex, RelationshipId};
+use leasehold_proto::types::{Epoch, FrontendId, LogIndex};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -77,8 +77,6 @@ pub struct SessionManager {
     pub(super) history: History,
     /// The configuration as of the last entry applied.
     pub(super) network: Option<Arc<Network>>,
-    /// The relationships with pools on each link. Indexed because heartbeats list every link that had traffic.
-    pub(super) relationships_by_link: BTreeMap<LinkId, BTreeSet<RelationshipId>>,
     /// The log index at which a frontend joined a relationship that already had leases. A session cannot resume from an
     /// earlier index.
     pub(super) joined: BTreeMap<FrontendId, LogIndex>,
@@ -106,7 +104,6 @@ impl SessionManager {
             last_token: 0,
             history: History::new(settings.history_entries_max, settings.history_events_max),
             network: None,
-            relationships_by_link: BTreeMap::new(),
             joined: BTreeMap::new(),
             liveness: Liveness::new(settings.heartbeat_timeout),
             links: Links::new(settings.links),

@@ -8,8 +8,8 @@ use leasehold_model::session::{FromStore, LoadChunk, StreamEntry};
 use leasehold_proto::types::{Epoch, FrontendId, LogIndex};
 use std::ops::Bound;
 
-/// Ranges are small, so a chunk holds this many times more ranges than leases.
-const RANGES_PER_LEASE: usize = 8;
+/// A block of ranges costs a frontend as much as this many leases.
+const LEASES_PER_BLOCK: usize = 4;
 /// Building one chunk scans at most this many chunks' worth of records, including those of other relationships.
 const SCAN_FACTOR: usize = 16;
 
@@ -127,15 +127,18 @@ fn fill_chunk(
         Load::Hosts { from } => Some(hosts::fill_hosts(machine, from, len, chunk)),
         Load::Reservations { after } => Some(hosts::fill_reservations(machine, after, len, chunk)),
         Load::Ranges { after } => {
-            let ranges = machine.owned_ranges_above(after);
+            let blocks = machine.owned_ranges_above(after);
             let concerns = |pool| machine.pool_concerns(pool, frontend);
-            let (ranges, last) =
-                next_page(ranges, len * RANGES_PER_LEASE, |r| r.range.pool, concerns);
-            chunk.ranges = ranges;
+            let len = len.div_ceil(LEASES_PER_BLOCK);
+            let (blocks, last) = next_page(blocks, len, |(block, _)| block.pool(), concerns);
+            chunk.ranges = blocks
+                .into_iter()
+                .flat_map(|(_, records)| records)
+                .collect();
 
             Some(match last {
-                Some(last) => Load::Ranges {
-                    after: Some(last.range),
+                Some((block, _)) => Load::Ranges {
+                    after: Some(block.last()),
                 },
                 None => Load::Leases { after: None },
             })

@@ -77,7 +77,7 @@ impl Replicated for Counter {
     type Entry = Vec<u8>;
     const FORMAT: u32 = 1;
 
-    fn prepare(payload: &[u8]) -> Vec<u8> {
+    fn prepare(payload: &[u8], _: &leasehold_store_raft::TimedLock<Self>) -> Vec<u8> {
         payload.to_vec()
     }
 

@@ -100,12 +100,15 @@ impl Replica {
     pub(super) fn check_lookups(&self, new: &Network) -> Vec<String> {
         let mut reasons = Vec::new();
         for link in &new.links {
-            let old = self
-                .machine
-                .network()
-                .and_then(|old| old.link_named(&link.name)?.lookup.as_ref());
+            let old = || {
+                self.machine
+                    .network()?
+                    .link_named(&link.name)?
+                    .lookup
+                    .as_ref()
+            };
             if let Some(name) = self.lacks_lookup(link)
-                && old.is_none_or(|old| old.name != name)
+                && old().is_none_or(|old| old.name != name)
             {
                 reasons.push(format!(
                     "link `{}`: lookup: the leader has no [[lookup]] named `{name}`; add it to every store node's \

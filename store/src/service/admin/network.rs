@@ -6,13 +6,13 @@ use std::sync::Arc;
 
 use leasehold_model::host::Host;
 use leasehold_model::lookup::describe_host;
-use leasehold_model::network::{Network, add_frontend, complete};
+use leasehold_model::network::{Network, add_frontend};
 use leasehold_proto::timers::TimerSettings;
 use leasehold_proto::v1;
 use leasehold_proto_grpc::identity::{Caller, Identity};
 use leasehold_store_core::machine::{
-    Command, Machine, NetworkRefusal, Outcome, Preview, SOURCE_BYTES_MAX, accept_network,
-    check_store_hosts, is_same_network,
+    AcceptedNetwork, Command, Machine, NetworkRefusal, Outcome, Preview, SOURCE_BYTES_MAX,
+    accept_network, check_store_hosts,
 };
 use prost::Message;
 use tonic::Status;
@@ -150,7 +150,6 @@ fn has_new_settings(network: &v1::Network) -> bool {
         || network.pools.iter().any(|pool| pool.empty_by_unix_ms != 0)
 }
 
-/// The last version that an operator applied. Automatic changes under `[auto]` may have followed it.
 /// A mistyped year would renumber all clients of a pool at once, which cannot be undone.
 fn refuse_past_dates(new: &Network, active: Option<&Network>) -> Result<(), Status> {
     let now = clock::unix_ms();
@@ -176,6 +175,7 @@ fn refuse_past_dates(new: &Network, active: Option<&Network>) -> Result<(), Stat
     Ok(())
 }
 
+/// The last version that an operator applied. Automatic changes under `[auto]` may have followed it.
 fn last_applied(machine: &Machine) -> u64 {
     machine
         .versions()
@@ -189,11 +189,11 @@ impl AdminService {
         mut request: v1::ApplyNetworkRequest,
         caller: &Caller,
     ) -> Result<v1::ApplyNetworkAnswer, Status> {
-        if request.network.is_none() {
+        let Some(network) = request.network.take() else {
             return Err(Status::invalid_argument(
                 "the request contains no configuration",
             ));
-        }
+        };
         if request.note.len() > NOTE_LEN_MAX {
             let len = request.note.len();
             let message =
@@ -215,7 +215,7 @@ impl AdminService {
 
         self.require_leader(errors::no_quorum).await?;
         let _applying = self.applying.lock().await;
-        let (network, mut response) = self.check(&request).await?;
+        let (accepted, mut response) = self.check(network, &request).await?;
         if request.dry_run {
             return Ok(response);
         }
@@ -230,9 +230,9 @@ impl AdminService {
         }
 
         let mut version = last_applied(&self.replica.lock().machine);
-        self.ensure_secret(&network).await?;
+        self.ensure_secret(accepted.network.to_wire()).await?;
         if !response.unchanged {
-            version = self.add_version(network, request, caller).await?;
+            version = self.add_version(accepted, request, caller).await?;
             response.version = version;
         } else if request.origin() == v1::VersionOrigin::File {
             self.propose(Command::AdoptVersion(version)).await?;
@@ -286,7 +286,7 @@ impl AdminService {
 
     async fn add_version(
         &self,
-        network: v1::Network,
+        accepted: AcceptedNetwork,
         request: v1::ApplyNetworkRequest,
         caller: &Caller,
     ) -> Result<u64, Status> {
@@ -299,12 +299,7 @@ impl AdminService {
             note: request.note,
             origin: request.origin,
         };
-        let expected_version = request.expected_version;
-        let command = Command::ApplyNetwork {
-            expected_version,
-            network: Box::new(network),
-            about,
-        };
+        let command = accepted.into_command(request.expected_version, about);
 
         match self.propose(command).await? {
             Outcome::NetworkApplied { version } => {
@@ -323,17 +318,14 @@ impl AdminService {
     }
 
     /// The concrete form of a valid configuration.
-    async fn expand(
-        &self,
-        written: &v1::Network,
-        accepted: &Arc<Network>,
-    ) -> Result<Arc<Network>, Status> {
+    async fn expand(&self, accepted: &Arc<Network>) -> Result<Arc<Network>, Status> {
+        let written = accepted.to_wire();
         if written.auto.is_none() {
             return Ok(Arc::clone(accepted));
         }
 
         let expanded = self.replica.lock().machine.expand(written);
-        in_background(move || match Network::from_wire(&expanded) {
+        in_background(move || match Network::try_from(expanded) {
             Ok(network) => Ok(Arc::new(network)),
             Err(errors) => Err(NetworkRefusal::Invalid(
                 errors.iter().map(ToString::to_string).collect(),
@@ -407,12 +399,12 @@ impl AdminService {
         .await
     }
 
-    /// Fills in defaults, so that the log entry is self-contained, and validates the configuration as the machine
-    /// would. Also reports what it would change.
+    /// Validates the configuration as the machine would, and reports what it would change.
     async fn check(
         &self,
+        network: v1::Network,
         request: &v1::ApplyNetworkRequest,
-    ) -> Result<(v1::Network, v1::ApplyNetworkAnswer), Status> {
+    ) -> Result<(AcceptedNetwork, v1::ApplyNetworkAnswer), Status> {
         let active = {
             let machine = &self.replica.lock().machine;
             // The version number may already belong to a configuration that the store has lost.
@@ -427,24 +419,18 @@ impl AdminService {
             machine.active_network()
         };
 
-        let mut network = request.network.clone().unwrap_or_default();
-        let (network, checked, unchanged) = in_background(move || {
-            let active = active.map(|active| active.to_written());
-            complete(&mut network, active.as_ref());
-            let checked = Arc::new(accept_network(network.clone())?);
-            let unchanged = active.is_some_and(|active| is_same_network(active, &network));
-            Ok((network, checked, unchanged))
-        })
-        .await?;
+        let accepted = in_background(move || accept_network(active.as_ref(), network)).await?;
+        let checked = Arc::clone(&accepted.network);
+        let unchanged = accepted.is_unchanged;
 
-        if has_new_settings(&network) {
+        if has_new_settings(checked.to_wire()) {
             self.require_upgraded()?;
         }
 
         let active = self.replica.lock().machine.network().cloned();
         refuse_past_dates(&checked, active.as_deref())?;
 
-        let concrete = self.expand(&network, &checked).await?;
+        let concrete = self.expand(&checked).await?;
         let host_warnings = self.check_hosts(&checked, &concrete).await?;
 
         let moves = self.replica.lock().machine.renumbered_hosts(&concrete);
@@ -474,12 +460,7 @@ impl AdminService {
         };
         let displaced = describe_displaced(machine, &checked, &moves);
 
-        let links = network
-            .links
-            .iter()
-            .map(|link| link.name.as_str())
-            .collect();
-        let mut warnings = warnings::unknown_links(&replica, &links);
+        let mut warnings = warnings::unknown_links(&replica, &checked);
         warnings.extend(warnings::data_loss(machine, Some(&checked)));
         warnings.extend(warnings::unselectable_links(&replica, &checked));
         warnings.extend(host_warnings);
@@ -499,7 +480,7 @@ impl AdminService {
             counts_changes: true,
             renumbered: describe_moves(&moves),
         };
-        Ok((network, response))
+        Ok((accepted, response))
     }
 
     /// Returns the given version of the configuration, or the active one for 0.

@@ -67,18 +67,13 @@ pub(super) fn all(
         ));
 
         if let Some(network) = replica.machine.network() {
-            let links = network
-                .links
-                .iter()
-                .map(|link| link.name.as_str())
-                .collect();
             warnings.extend(coded(
                 WarningCode::UnknownLink,
-                unknown_links(replica, &links),
+                unknown_links(replica, network),
             ));
             // A spare link is no reason to report the cluster as unhealthy, unless there is no other.
             let unselectable = unselectable_links(replica, network);
-            if unselectable.len() == links.len() {
+            if unselectable.len() == network.links.len() {
                 warnings.extend(coded(
                     WarningCode::UnknownLink,
                     unselectable.into_iter().take(1),
@@ -369,9 +364,9 @@ fn open_interfaces(replica: &Replica) -> Vec<String> {
 }
 
 /// Interfaces whose link is not in the configuration.
-pub(super) fn unknown_links(replica: &Replica, links: &BTreeSet<&str>) -> Vec<String> {
+pub(super) fn unknown_links(replica: &Replica, network: &Network) -> Vec<String> {
     let is_unknown = |interface: &InterfaceHealth| {
-        !interface.link.is_empty() && !links.contains(interface.link.as_str())
+        !interface.link.is_empty() && network.link_named(&interface.link).is_none()
     };
 
     // Frontends report an interface with a mistyped link a second time, with the link that was probably intended.

@@ -116,29 +116,29 @@ impl World {
     }
 
     fn record_ranges(&mut self, slot: usize, records: &[RangeRecord]) {
-        for record in records {
+        for record in records.iter().flat_map(RangeRecord::split) {
+            let range = record.ranges.first();
             let front = &self.fronts[slot];
             let is_owned =
                 record.owner == front.session && !record.closed && !record.owner.is_none();
-            let is_owned = is_owned
-                && !front.claims.has_closed
-                && !front.claims.returned.contains_key(&record.range);
+            let is_owned =
+                is_owned && !front.claims.has_closed && !front.claims.returned.contains_key(&range);
             let bounds = front
                 .engine
                 .network()
-                .and_then(|n| n.pool(record.range.pool))
+                .and_then(|n| n.pool(range.pool))
                 .and_then(|pool| {
-                    let (first, last) = pool.geometry.slots_of(record.range.index)?;
+                    let (first, last) = pool.geometry.slots_of(range.index)?;
                     Some((
                         pool.geometry.prefix_at(first).bits(),
                         pool.geometry.prefix_at(last).last_bits(),
                     ))
                 });
             if is_owned && let Some(bounds) = bounds {
-                self.fronts[slot].claims.ranges.insert(record.range, bounds);
-                self.check_claim(slot, record.range, bounds);
+                self.fronts[slot].claims.ranges.insert(range, bounds);
+                self.check_claim(slot, range, bounds);
             } else {
-                self.fronts[slot].claims.ranges.remove(&record.range);
+                self.fronts[slot].claims.ranges.remove(&range);
             }
         }
     }

@@ -8,7 +8,7 @@ use super::clock::{Nanos, ms, secs};
 use super::frontend::Input;
 use super::store::node_of;
 use super::world::{Event, World, trace};
-use leasehold_model::session::{FromStore, ToStore};
+use leasehold_model::session::{FRONTEND_LEVEL, FromStore, StreamEncoder, ToStore};
 use leasehold_proto::v1;
 use prost::Message;
 use rand::RngExt;
@@ -35,6 +35,7 @@ pub(super) struct Connection {
     node_life: u64,
     up: Pipe,
     down: Pipe,
+    encoder: StreamEncoder,
     /// The frontend's end is open.
     front_open: bool,
     /// The store's end is open.
@@ -100,6 +101,7 @@ impl World {
         self.connections.last += 1;
         let id = self.connections.last;
         let connection = Connection {
+            encoder: StreamEncoder::default(),
             slot,
             front_life: life,
             node,
@@ -210,7 +212,12 @@ impl World {
 
     /// The store sends a message to a frontend.
     pub(super) fn send_down(&mut self, id: u64, message: &FromStore) {
-        let bytes: Arc<[u8]> = v1::StoreMessage::from(message).encode_to_vec().into();
+        let Some(connection) = self.connections.all.get_mut(&id) else {
+            return;
+        };
+        let encoded = connection.encoder.encode(message, FRONTEND_LEVEL);
+        let bytes: Arc<[u8]> = encoded.encode_to_vec().into();
+
         if self
             .connections
             .all

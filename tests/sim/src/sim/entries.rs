@@ -178,9 +178,11 @@ impl World {
                 }
                 StoreEvent::Range(range) if range.closed => self.counts.ranges_closed += 1,
                 StoreEvent::Range(range) if !range.owner.is_none() => {
-                    let last = self.last_owners.insert(range.range, range.frontend.clone());
-                    let other = last.is_some_and(|last| last != range.frontend);
-                    self.counts.range_handoffs += u64::from(other);
+                    for id in range.ranges.iter() {
+                        let last = self.last_owners.insert(id, range.frontend.clone());
+                        let other = last.is_some_and(|last| last != range.frontend);
+                        self.counts.range_handoffs += u64::from(other);
+                    }
                 }
                 StoreEvent::Network(_) => {
                     self.disasters.changed_at = self.now;

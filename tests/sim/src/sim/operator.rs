@@ -12,7 +12,7 @@ use super::plan::{Operator, Plan};
 use super::world::{World, trace};
 use leasehold_proto::types::{Epoch, FrontendId, Prefix};
 use leasehold_proto::v1;
-use leasehold_store_core::machine::{Command, Outcome};
+use leasehold_store_core::machine::{Command, NetworkRefusal, Outcome, accept_network};
 use std::collections::BTreeSet;
 
 /// How long an operator retries a refused declaration.
@@ -68,6 +68,8 @@ pub(super) struct Operators {
     active: Option<v1::Network>,
     /// Commands not yet proposed, each with its deadline.
     pub(super) pending: Vec<(Nanos, Command)>,
+    /// Each difference that was proposed, with the command for the whole network that it stands for.
+    differences: Vec<(Command, Command)>,
     /// Processes declared down while still running.
     pub(super) overridden: BTreeSet<Promiser>,
     /// Address ranges of pools that were removed, repartitioned or moved. Some frontends may not have their leases.
@@ -85,6 +87,7 @@ impl Operators {
             network: plan.network.clone(),
             active: None,
             pending: Vec::new(),
+            differences: Vec::new(),
             overridden: BTreeSet::new(),
             unsettled: Vec::new(),
             retired: Vec::new(),
@@ -124,10 +127,41 @@ impl World {
                 {
                     self.propose(node, None, Command::InitSecret(secret));
                 }
+                let command = self.as_leader_proposes(node, command);
                 self.propose(node, None, command);
             } else if until > self.now {
                 self.operator.pending.push((until, command));
             }
+        }
+    }
+
+    /// Turns a network into its difference from the active one, as the service does.
+    fn as_leader_proposes(&mut self, node: usize, command: Command) -> Command {
+        let Command::ApplyNetwork { network, .. } = &command else {
+            return command;
+        };
+
+        let active = self.store.nodes[node].machine.active_network();
+        let accepted = accept_network(active.as_ref(), *network.clone());
+        match accepted.map(|accepted| accepted.into_command(0, Default::default())) {
+            Ok(change @ Command::ChangeNetwork { .. }) => {
+                self.operator.differences.push((change.clone(), command));
+                change
+            }
+            _ => command,
+        }
+    }
+
+    /// Treats the outcome of a difference as that of the whole network.
+    fn record_difference_outcome(&mut self, change: &Command, outcome: &Outcome) {
+        if let Outcome::NetworkRefused(NetworkRefusal::Version { .. }) = outcome {
+            // The service would have waited for the earlier change.
+            return self.submit_network();
+        }
+
+        let mut sent = self.operator.differences.iter().rev();
+        if let Some((_, whole)) = sent.find(|(known, _)| known == change) {
+            self.record_operator_outcome(&whole.clone(), outcome);
         }
     }
 
@@ -170,6 +204,7 @@ impl World {
     /// Records the outcome of an operator command.
     pub(super) fn record_operator_outcome(&mut self, command: &Command, outcome: &Outcome) {
         match (command, outcome) {
+            (Command::ChangeNetwork { .. }, _) => self.record_difference_outcome(command, outcome),
             (Command::ApplyNetwork { network, .. }, Outcome::NetworkApplied { .. }) => {
                 self.counts.configurations += 1;
                 self.record_unsettled(network);

@@ -302,7 +302,8 @@ impl Source<'_> {
                     .as_ref()
                     .is_some_and(|name| listed.contains(name))
         });
-        lost.filter_map(|record| self.span_of(record.range))
+        lost.flat_map(|record| record.ranges.iter())
+            .filter_map(|range| self.span_of(range))
             .chain(self.kept.unseen.former_pools)
             .collect()
     }

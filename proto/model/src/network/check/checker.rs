@@ -2,6 +2,7 @@
 
 use crate::network::error::{Item, NetworkError};
 use crate::options::Dictionary;
+use hashbrown::HashSet;
 use leasehold_proto::types::{FrontendId, did_you_mean};
 use leasehold_proto::v1;
 use std::collections::BTreeSet;
@@ -67,7 +68,12 @@ impl Checker {
     }
 }
 
-pub(super) fn check_name(c: &mut Checker, item: Item, name: &str, seen: &mut BTreeSet<String>) {
+pub(super) fn check_name<'w>(
+    c: &mut Checker,
+    item: Item,
+    name: &'w str,
+    seen: &mut HashSet<&'w str>,
+) {
     if FrontendId::new(name).is_err() {
         c.fail(
             item,
@@ -76,7 +82,7 @@ pub(super) fn check_name(c: &mut Checker, item: Item, name: &str, seen: &mut BTr
         );
     }
 
-    if !seen.insert(name.to_owned()) {
+    if !seen.insert(name) {
         c.fail(
             item,
             "name",

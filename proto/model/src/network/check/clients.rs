@@ -5,12 +5,12 @@ use super::expressions;
 use super::options::options;
 use crate::network::clients::{Class, ClientTest, LinkSelector};
 use crate::network::error::Item;
+use hashbrown::HashSet;
 use leasehold_proto::convert;
 use leasehold_proto::lifetimes::LifetimeHint;
 use leasehold_proto::time::Lifetime;
 use leasehold_proto::timers::TimerSettings;
 use leasehold_proto::v1::{self, ClientField};
-use std::collections::BTreeSet;
 
 /// Limited because every class is evaluated for every message.
 pub(super) const CLASSES_MAX: usize = 1024;
@@ -18,7 +18,7 @@ pub(super) const CLASSES_MAX: usize = 1024;
 const TESTS_MAX: usize = 10;
 
 pub(super) fn check_classes(c: &mut Checker, wire: &v1::Network) -> Vec<Class> {
-    let mut names = BTreeSet::new();
+    let mut names = HashSet::with_capacity(wire.classes.len());
     let mut out = Vec::new();
     for (i, class) in wire.classes.iter().enumerate() {
         let item = Item::Class(i);

@@ -8,10 +8,11 @@ use crate::line::IdentifyBy;
 use crate::network::error::{Item, NetworkError};
 use crate::network::model::{Link, Network};
 use crate::options::{Dictionary, encode_name};
+use hashbrown::HashSet;
 use leasehold_proto::convert;
 use leasehold_proto::types::{Duid, FrontendId, Prefix};
 use leasehold_proto::v1;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// Maximum addresses and prefixes per host, chosen to fit in one response along with options and relay headers.
@@ -22,7 +23,7 @@ const RENUMBER_HINT: &str = "first add the new prefix to the link alongside the 
 
 /// Checks the hosts of a network file, and that they do not clash. `network` has no hosts yet.
 pub(super) fn check_all(c: &mut Checker, network: &Network) -> Vec<Arc<Host>> {
-    let mut names = BTreeSet::new();
+    let mut names = HashSet::with_capacity(network.wire.hosts.len());
     let mut keys = BTreeMap::new();
     let mut fixed = BTreeMap::<Prefix, &str>::new();
     let mut hosts = Vec::new();

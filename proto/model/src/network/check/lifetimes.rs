@@ -5,9 +5,9 @@
 
 use super::checker::Checker;
 use crate::network::error::{Item, NetworkError};
+use hashbrown::HashMap;
 use leasehold_proto::timers::{T1_PERMILLE, T2_PERMILLE, Timer, TimerSettings};
 use leasehold_proto::v1;
-use std::collections::BTreeMap;
 
 /// A shorter valid lifetime would leave the client no time to renew.
 const VALID_SECS_MIN: u32 = 4;
@@ -86,12 +86,12 @@ fn table_of(pool: &v1::Pool) -> v1::Lifetimes {
 /// The `lifetimes` tables of the network and of its links, by the link's name.
 pub(super) struct Tables<'w> {
     global: Option<&'w v1::Lifetimes>,
-    links: BTreeMap<&'w str, &'w v1::Lifetimes>,
+    links: HashMap<&'w str, &'w v1::Lifetimes>,
 }
 
 impl<'w> Tables<'w> {
     pub(super) fn new(wire: &'w v1::Network) -> Self {
-        let mut links = BTreeMap::new();
+        let mut links = HashMap::new();
         for link in &wire.links {
             links
                 .entry(link.name.as_str())
@@ -253,7 +253,7 @@ pub(super) fn without_inherited_errors(
 ) -> Vec<NetworkError> {
     // The invalid fields of each table, with their values.
     let mut global = Vec::new();
-    let mut links = BTreeMap::<&str, Vec<(Field, u32)>>::new();
+    let mut links = HashMap::<&str, Vec<(Field, u32)>>::new();
     let fields = table_errors.iter().flat_map(|error| {
         let named = FIELDS.into_iter().filter(|field| field.name == error.field);
         named.map(move |field| (error, field))

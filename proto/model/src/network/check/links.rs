@@ -9,16 +9,16 @@ use crate::lookup::LinkLookup;
 use crate::network::error::Item;
 use crate::network::limits::Limits;
 use crate::network::model::Link;
+use hashbrown::HashSet;
 use leasehold_proto::convert;
 use leasehold_proto::types::{FrontendId, InvalidName, LinkId};
 use leasehold_proto::v1;
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 pub(super) fn check_links(c: &mut Checker, wire: &v1::Network) -> Vec<Link> {
     let global_names = check_names(c, Item::Global, wire.names.as_ref(), wire);
-    let mut names = BTreeSet::new();
-    let mut links: Vec<Link> = Vec::new();
+    let mut names = HashSet::with_capacity(wire.links.len());
+    let mut links = Vec::with_capacity(wire.links.len());
 
     for (i, link) in wire.links.iter().enumerate() {
         let item = Item::Link(i);

@@ -44,13 +44,14 @@ const POOLS_MAX: usize = 32_768;
 /// Allowed values of the response size limit, measured as an IPv6 packet (SV-113).
 const ANSWER_BYTES: std::ops::RangeInclusive<u16> = 1280..=1500;
 
-impl Network {
+impl TryFrom<v1::Network> for Network {
+    /// Every inconsistency, in item order.
+    type Error = Vec<NetworkError>;
+
     /// Validates a configuration. Items with id 0 are numbered by position, so a file can be checked before it is
     /// applied.
-    ///
-    /// # Errors
-    /// Returns every inconsistency, in item order.
-    pub fn from_wire(wire: &v1::Network) -> Result<Self, Vec<NetworkError>> {
+    fn try_from(owned: v1::Network) -> Result<Self, Self::Error> {
+        let wire = &owned;
         let mut c = Checker::new(wire);
         check_size(&mut c, wire);
         if !c.errors.is_empty() {
@@ -77,6 +78,7 @@ impl Network {
         let (relationships, owner) = relationships::check_relationships(&mut c, wire);
         let auto = auto::check_auto(&mut c, wire);
         let pools = pools::check_pools(&mut c, wire, &links, &owner);
+        drop(owner);
         overlaps::check_overlaps(&mut c, &links, &pools);
 
         let options = options::options(&mut c, Item::Global, wire.options.as_ref());
@@ -109,7 +111,7 @@ impl Network {
             timing,
             auto,
             unexpanded: None,
-            wire: wire.clone(),
+            wire: owned,
         };
 
         network.hosts = hosts::check_all(&mut c, &network);
@@ -119,6 +121,16 @@ impl Network {
         } else {
             Err(c.errors)
         }
+    }
+}
+
+impl Network {
+    /// Validates a copy of a configuration, like [`Self::try_from`].
+    ///
+    /// # Errors
+    /// Returns every inconsistency, in item order.
+    pub fn from_wire(wire: &v1::Network) -> Result<Self, Vec<NetworkError>> {
+        Self::try_from(wire.clone())
     }
 
     /// Validates a proposed configuration and returns every error.

@@ -1,7 +1,7 @@
 //! Gives a version and ids to a network that was validated without them.
 //!
 //! The result is that of [`Network::from_wire`] for a configuration that has them, which takes much longer in a large
-//! network. Only the checks that depend on them are repeated.
+//! network. Only the checks that depend on them are repeated, and none if the network has these numbers already.
 
 use super::check_size;
 use super::checker::Checker;
@@ -22,6 +22,10 @@ impl Network {
     /// # Errors
     /// The version makes the configuration too large.
     pub fn with_version(mut self, version: u64) -> Result<Self, Vec<NetworkError>> {
+        if self.version == version {
+            return Ok(self);
+        }
+
         self.version = version;
         self.wire.version = version;
         self.recheck()
@@ -36,6 +40,19 @@ impl Network {
         links: &[LinkId],
         servers: &[ServerIds],
     ) -> Result<Self, Vec<NetworkError>> {
+        let link_ids = self.wire.links.iter().map(|link| LinkId(link.id));
+        let has_servers = self
+            .wire
+            .relationships
+            .iter()
+            .zip(servers)
+            .all(|(own, server)| {
+                own.id == server.relationship.0 && own.server_duid == server.duid.as_bytes()
+            });
+        if has_servers && link_ids.eq(links.iter().copied()) {
+            return Ok(self);
+        }
+
         let indexes = &mut self.indexes;
         for pool in &mut self.pools {
             pool.link = links[indexes.links[&pool.link]];
@@ -72,6 +89,11 @@ impl Network {
     /// # Errors
     /// The ids make the configuration too large.
     pub fn with_pool_ids(mut self, ids: &[PoolId]) -> Result<Self, Vec<NetworkError>> {
+        let own_ids = self.wire.pools.iter().map(|pool| PoolId(pool.id));
+        if own_ids.eq(ids.iter().copied()) {
+            return Ok(self);
+        }
+
         for relationship in &mut self.relationships {
             for id in &mut relationship.pools {
                 *id = ids[self.indexes.pools[id]];

@@ -11,12 +11,12 @@ use crate::network::error::Item;
 use crate::network::model::Link;
 use crate::options::stored_options;
 use crate::pool::{Exclude, Geometry, Pool};
+use hashbrown::{HashMap, HashSet};
 use leasehold_proto::convert;
 use leasehold_proto::time::Lifetime;
 use leasehold_proto::timers::TimerSettings;
 use leasehold_proto::types::{FrontendId, IaKind, LinkId, PoolId, RelationshipId};
 use leasehold_proto::v1;
-use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 /// Pools with at most this many addresses or prefixes have a reserve if none is configured.
@@ -28,12 +28,12 @@ pub(super) fn check_pools(
     c: &mut Checker,
     wire: &v1::Network,
     links: &[Link],
-    owner: &PoolOwner,
+    owner: &PoolOwner<'_>,
 ) -> Vec<(usize, Pool)> {
-    let mut names = BTreeSet::new();
-    let mut pools = Vec::new();
+    let mut names = HashSet::with_capacity(wire.pools.len());
+    let mut pools = Vec::with_capacity(wire.pools.len());
     let tables = lifetimes::Tables::new(wire);
-    let mut by_name = BTreeMap::new();
+    let mut by_name = HashMap::with_capacity(links.len());
     for link in links {
         by_name
             .entry(link.name.as_str())
@@ -47,17 +47,18 @@ pub(super) fn check_pools(
             wire.auto.is_none() && FrontendId::new(pool).is_ok() && shard.parse::<u8>().is_ok()
         };
         match p.name.split_once('#').filter(is_shard) {
-            Some(_) if names.insert(p.name.clone()) => {}
+            Some(_) if names.insert(p.name.as_str()) => {}
             _ => check_name(c, item, &p.name, &mut names),
         }
 
         let link = by_name.get(p.link.as_str());
         if link.is_none() {
-            c.unknown(item, "link", ("link", &p.link), by_name.keys().copied());
+            let known = links.iter().map(|link| link.name.as_str());
+            c.unknown(item, "link", ("link", &p.link), known);
         }
 
         let auto_assigned = wire.auto.is_some().then_some(RelationshipId(0));
-        let relationship = owner.get(&p.name).copied().or(auto_assigned);
+        let relationship = owner.get(p.name.as_str()).copied().or(auto_assigned);
         if relationship.is_none() {
             c.fail(
                 item,

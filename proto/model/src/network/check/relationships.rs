@@ -3,21 +3,22 @@
 use super::checker::{Checker, check_name, id_or_position};
 use crate::network::error::Item;
 use crate::network::model::Relationship;
+use hashbrown::{HashMap, HashSet};
 use leasehold_proto::types::{Duid, FrontendId, PoolId, RelationshipId};
 use leasehold_proto::v1::{self, Answering, BucketMode};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 /// Maps pool names to relationships.
-pub(super) type PoolOwner = BTreeMap<String, RelationshipId>;
+pub(super) type PoolOwner<'w> = HashMap<&'w str, RelationshipId>;
 
-pub(super) fn check_relationships(
+pub(super) fn check_relationships<'w>(
     c: &mut Checker,
-    wire: &v1::Network,
-) -> (Vec<Relationship>, PoolOwner) {
-    let mut names = BTreeSet::new();
+    wire: &'w v1::Network,
+) -> (Vec<Relationship>, PoolOwner<'w>) {
+    let mut names = HashSet::with_capacity(wire.relationships.len());
     let mut duids = BTreeSet::new();
-    let mut owner = PoolOwner::new();
-    let ids: BTreeMap<&str, u32> = wire
+    let mut owner = PoolOwner::with_capacity(wire.pools.len());
+    let ids: HashMap<&str, u32> = wire
         .pools
         .iter()
         .enumerate()
@@ -31,9 +32,12 @@ pub(super) fn check_relationships(
         let id = RelationshipId(id_or_position(r.id, i));
 
         let mut pools = Vec::new();
-        for pool in &r.pools {
-            match ids.get(pool.as_str()) {
-                None => c.unknown(item, "pools", ("pool", pool), ids.keys().copied()),
+        for pool in r.pools.iter().map(String::as_str) {
+            match ids.get(pool) {
+                None => {
+                    let known = wire.pools.iter().map(|pool| pool.name.as_str());
+                    c.unknown(item, "pools", ("pool", pool), known);
+                }
                 Some(_) if owner.get(pool) == Some(&id) => {
                     c.fail(item, "pools", format!("pool `{pool}` is listed twice"));
                 }
@@ -45,7 +49,7 @@ pub(super) fn check_relationships(
                     );
                 }
                 Some(pool_id) => {
-                    owner.insert(pool.clone(), id);
+                    owner.insert(pool, id);
                     pools.push(PoolId(*pool_id));
                 }
             }

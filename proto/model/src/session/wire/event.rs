@@ -1,12 +1,14 @@
 //! The events in the store's stream to a session.
 
 use crate::host::HostEvent;
+use crate::network::difference::WrongBase;
+use crate::range_block::RangeBlock;
 use crate::session::handover::network;
 use crate::session::{BatchOutcome, RangeRecord, StoreEvent, UpdateOutcome, UpdateRefusal};
 use leasehold_proto::convert::{ConvertError, convert_enum, prefix, required};
 use leasehold_proto::lease::Lease;
 use leasehold_proto::time::ClusterTime;
-use leasehold_proto::types::{Epoch, FrontendId, LogIndex, PoolId, UpdateSeq};
+use leasehold_proto::types::{Epoch, FrontendId, LogIndex, PoolId, RangeId, UpdateSeq};
 use leasehold_proto::v1::{self, store_event};
 use std::sync::Arc;
 
@@ -76,7 +78,15 @@ impl TryFrom<&v1::StoreEvent> for StoreEvent {
                 pool: PoolId(p.pool),
                 exhausted: p.dry,
             },
-            store_event::Body::Network(n) => Self::Network(network(n, raw.unexpanded.as_deref())?),
+            store_event::Body::Network(n) => {
+                Self::Network(network(*n.clone(), raw.unexpanded.as_deref())?)
+            }
+            // A `StreamDecoder` that has the base does not get here.
+            store_event::Body::NetworkDifference(change) => {
+                return Err(ConvertError::Network(
+                    WrongBase(change.base_version).to_string(),
+                ));
+            }
             store_event::Body::Superseded(s) => Self::Superseded {
                 by: Epoch(s.by),
                 at: LogIndex(s.at),
@@ -154,7 +164,12 @@ impl TryFrom<&v1::BatchOutcome> for BatchOutcome {
 impl From<&RangeRecord> for v1::RangeRecord {
     fn from(r: &RangeRecord) -> Self {
         Self {
-            range: Some(r.range.into()),
+            range: Some(r.ranges.first().into()),
+            block_mask: if r.ranges.count() > 1 {
+                r.ranges.mask()
+            } else {
+                0
+            },
             owner: r.owner.0,
             frontend: r
                 .frontend
@@ -172,8 +187,9 @@ impl TryFrom<&v1::RangeRecord> for RangeRecord {
     type Error = ConvertError;
 
     fn try_from(raw: &v1::RangeRecord) -> Result<Self, ConvertError> {
+        let first = RangeBlock::from(RangeId::from(required(raw.range.as_ref(), "range")?));
         Ok(Self {
-            range: required(raw.range.as_ref(), "range")?.into(),
+            ranges: first.with_mask(raw.block_mask).unwrap_or(first),
             owner: Epoch(raw.owner),
             frontend: if raw.frontend.is_empty() {
                 None

@@ -173,7 +173,7 @@ impl TryFrom<&v1::Welcome> for Welcome {
             network: w
                 .network
                 .as_ref()
-                .map(|n| network(n, w.unexpanded.as_ref()))
+                .map(|n| network(n.clone(), w.unexpanded.as_ref()))
                 .transpose()?,
             supersedes: Epoch(w.supersedes),
             draining: w.draining,

@@ -3,7 +3,10 @@
 mod event;
 mod from_store;
 mod inquiry;
+mod stream;
 mod to_store;
+
+pub use stream::{StreamDecoder, StreamEncoder};
 
 #[cfg(test)]
 mod tests {

@@ -7,7 +7,7 @@ use crate::machine::command::QuarantineAction;
 use crate::machine::command::{Command, CommandBatch, JournalOffer};
 use crate::machine::format::Format;
 use crate::machine::outcome::{Applied, Audience, Change, Outcome};
-use crate::machine::prepared::ParsedNetworks;
+use crate::machine::prepared::NetworkPlans;
 use crate::machine::rules::hosts::fixed_leases::lift_decline;
 use crate::machine::rules::hosts::{edit, fixed_leases, replace};
 use crate::machine::rules::import::{self, Import, import_result};
@@ -34,7 +34,7 @@ impl Machine {
     /// # Panics
     /// If `index` is not above the last applied index.
     pub fn apply(&mut self, index: LogIndex, batch: &CommandBatch) -> Applied {
-        self.apply_parsed(index, batch, &mut ParsedNetworks::of(batch), false)
+        self.apply_planned(index, batch, &mut NetworkPlans::default(), false)
             .0
     }
 
@@ -44,16 +44,16 @@ impl Machine {
         index: LogIndex,
         batch: &CommandBatch,
     ) -> (Applied, Vec<Change>) {
-        self.apply_parsed(index, batch, &mut ParsedNetworks::of(batch), true)
+        self.apply_planned(index, batch, &mut NetworkPlans::default(), true)
     }
 
-    /// Like [`Machine::apply`], for a batch whose networks were parsed beforehand. The changes for the lease history
+    /// Like [`Machine::apply`], for a batch whose networks were planned beforehand. The changes for the lease history
     /// are complete only `with_changes`.
-    pub fn apply_parsed(
+    pub fn apply_planned(
         &mut self,
         index: LogIndex,
         batch: &CommandBatch,
-        networks: &mut ParsedNetworks,
+        networks: &mut NetworkPlans,
         with_changes: bool,
     ) -> (Applied, Vec<Change>) {
         assert!(
@@ -143,6 +143,15 @@ impl Machine {
             );
         }
 
+        if self.cluster.format.has_range_blocks() != format.has_range_blocks() {
+            // This deletes the rows of the old layout, and writes those of the new one.
+            for layout in [self.cluster.format, format] {
+                for key in self.ranges.row_keys(layout) {
+                    self.cluster.touch(RowKey::Range(key));
+                }
+            }
+        }
+
         self.cluster.format = format;
         if format.tracks_acked_limits() {
             reshape::init_unacked_limits(&self.cluster, &mut self.pools);
@@ -202,7 +211,7 @@ impl Machine {
     fn dispatch(
         &mut self,
         command: &Command,
-        networks: &mut ParsedNetworks,
+        networks: &mut NetworkPlans,
         out: &mut Applied,
     ) -> Outcome {
         match command {
@@ -238,8 +247,12 @@ impl Machine {
                 about,
                 ..
             } => {
-                let (parsed, written) = networks.take_next();
-                self.apply_network(*expected_version, written, parsed, about, out)
+                let plan = networks.take(command, self.active_network().as_ref());
+                self.apply_network(*expected_version, plan, about, out)
+            }
+            Command::ChangeNetwork { difference, about } => {
+                let plan = networks.take(command, self.active_network().as_ref());
+                self.apply_network(difference.base_version, plan, about, out)
             }
             Command::SaveSource(source) => versions::save_source(&mut self.cluster, source),
             Command::AdoptVersion(version) => versions::adopt(&mut self.cluster, *version),

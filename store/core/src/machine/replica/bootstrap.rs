@@ -18,6 +18,7 @@ use crate::machine::rules::ranges::ahead;
 use crate::machine::rules::recovery::unconfirmed::{self, Evidence};
 use crate::machine::rules::recovery::{holds, old_promises, succession};
 use crate::machine::tables::{Activity, Cluster, DataLoss, Identity, RowKey};
+use leasehold_model::range_block::RangeBlock;
 use leasehold_proto::time::ClusterTime;
 use leasehold_proto::types::{ClusterId, Epoch, FrontendId, LogIndex};
 use std::sync::Arc;
@@ -141,9 +142,18 @@ impl Machine {
             }
             RowKey::Credentials => self.drop_tokens(),
             RowKey::Name(address) => self.name_writer().requeue_restored(address),
-            RowKey::Range(range) => {
-                succession::record_old_range(&mut self.cluster, &self.pools, &self.ranges, range);
-                self.ranges.detach(range);
+            RowKey::Range(key) => {
+                // Rows arrive in order, so any later ranges of the block are from this row.
+                let loaded = self.ranges.states(RangeBlock::starting_at(key));
+                for range in loaded.into_iter().flat_map(|(ranges, _)| ranges.iter()) {
+                    succession::record_old_range(
+                        &mut self.cluster,
+                        &self.pools,
+                        &self.ranges,
+                        range,
+                    );
+                    self.ranges.detach(range);
+                }
             }
             RowKey::Relationship(id) => {
                 if let Some(members) = self.sessions.relationships.get_mut(&id) {

@@ -7,6 +7,7 @@ use crate::machine::rules::hosts::find;
 use crate::machine::rules::ranges::random::first_random_index;
 use crate::machine::tables::{RangeUse, ReservationRecord};
 use leasehold_model::host::Access;
+use leasehold_model::range_block::RangeBlock;
 use leasehold_model::range_map;
 use leasehold_proto::lease::{Lease, LeaseState};
 use leasehold_proto::types::Prefix;
@@ -154,7 +155,8 @@ pub fn ranges_are_accounted_for(machine: &Machine) -> Result<(), InvariantError>
 /// Identifies the overlapping ranges.
 pub fn owned_ranges_do_not_overlap(machine: &Machine) -> Result<(), InvariantError> {
     let mut spans = Vec::new();
-    for range in machine.ranges.owned() {
+    let owned = machine.ranges.owned_blocks(range_map::ALL);
+    for range in owned.flat_map(RangeBlock::iter) {
         let Some(pool) = machine.pools.get(&range.pool) else {
             return Err(InvariantError::RangeWithoutPool(range));
         };

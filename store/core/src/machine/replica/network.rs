@@ -7,6 +7,7 @@ use crate::machine::rules::hosts::find::{self, Renumbered};
 use crate::machine::rules::hosts::{edit, renumber};
 use crate::machine::rules::network::acceptance::{parse_unnumbered, parse_written};
 use crate::machine::rules::network::consequences::Preview;
+use crate::machine::rules::network::plan::{Concrete, Plan, Planned, Unchanged};
 use crate::machine::rules::network::versions::{self, ActiveNetwork, clear_ids};
 use crate::machine::rules::network::{cleanup, install, rebalance};
 use crate::machine::rules::recovery::holds::{self, Origin};
@@ -20,12 +21,18 @@ use leasehold_proto::types::FrontendId;
 use leasehold_proto::v1;
 use std::sync::Arc;
 
+/// A concrete configuration with its final ids.
+struct Numbered {
+    network: Network,
+    unchanged: Unchanged,
+    renumbered: Renumbered,
+}
+
 impl Machine {
     pub(super) fn apply_network(
         &mut self,
         expected_version: u64,
-        wire: &mut v1::Network,
-        parsed: Result<Network, NetworkRefusal>,
+        plan: Result<Plan, NetworkRefusal>,
         about: &v1::VersionNote,
         out: &mut Applied,
     ) -> Outcome {
@@ -37,10 +44,18 @@ impl Machine {
         }
 
         let current = self.cluster.network.as_ref().map_or(0, |n| n.version);
-        let numbered = parsed
-            .and_then(|written| self.expand_parsed(written))
-            .and_then(|concrete| self.number_network(concrete, current + 1));
-        let network = match numbered {
+        let Plan {
+            network,
+            version: encoded,
+        } = match plan {
+            Ok(plan) => plan,
+            Err(refusal) => return Outcome::NetworkRefused(refusal),
+        };
+
+        let (concrete, written) = self.expand_planned(network);
+        let written = written.as_ref().map(Network::to_wire);
+        let network = match concrete.and_then(|concrete| self.number_network(concrete, current + 1))
+        {
             Ok(network) => network,
             Err(refusal) => return Outcome::NetworkRefused(refusal),
         };
@@ -50,7 +65,7 @@ impl Machine {
         let is_unknown =
             self.cluster.accepts_handover() && !old.is_complete() && !old.is_network_vouched_for();
 
-        let version = self.activate_network(network, versions::unexpanded(wire), out);
+        let version = self.activate_network(network, written.and_then(versions::unexpanded), out);
         if is_unknown {
             old_promises::cover_network(&mut self.cluster, &self.pools, &self.reservations);
         }
@@ -63,8 +78,8 @@ impl Machine {
             holds::cover_pools(&mut self.cluster, &self.pools, &self.reservations, origin);
         }
 
-        versions::save_written(&mut self.cluster, wire);
-        versions::save_version(&mut self.cluster, wire, about.clone());
+        versions::save_written(&mut self.cluster, written);
+        versions::save_version(&mut self.cluster, encoded, about.clone());
 
         if current == 0 && self.cluster.format.weighs_evidence() {
             self.drop_unrelated_reports();
@@ -83,7 +98,7 @@ impl Machine {
         let written = old.to_unexpanded_wire();
         let newest_id = wire.relationships.iter().map(|r| r.id).max().unwrap_or(0);
         let is_sane = wire.auto.is_none() && newest_id < u32::MAX / 2 && old.version < u64::MAX / 2;
-        if !is_sane || parse_written(&written).is_err() {
+        if !is_sane || parse_written(written.clone()).is_err() {
             return;
         }
 
@@ -103,13 +118,16 @@ impl Machine {
             .version
             .max(self.cluster.network.as_ref().map_or(0, |n| n.version) + 1);
         let numbered = parse_unnumbered(wire.clone())
-            .and_then(|concrete| self.number_network(concrete, version));
+            .and_then(|concrete| self.number_network(concrete.into(), version));
         let Ok(network) = numbered else {
             return;
         };
 
         self.activate_network(network, versions::unexpanded(&written), out);
-        versions::save_written(&mut self.cluster, &written);
+        versions::save_written(
+            &mut self.cluster,
+            written.auto.is_some().then_some(&written),
+        );
         let note = "handed over after a restore".to_owned();
         let mut about = v1::VersionNote {
             at_unix_ms: self.cluster.unix_ms,
@@ -121,23 +139,31 @@ impl Machine {
         if self.cluster.format.records_origins() {
             about.set_origin(v1::VersionOrigin::Edit);
         }
-        versions::save_active_version(&mut self.cluster, about);
+        versions::save_version(&mut self.cluster, None, about);
     }
 
-    /// Replaces `[auto]` with relationships, which depend on the frontends that are up.
-    fn expand_parsed(&self, written: Network) -> Result<Network, NetworkRefusal> {
-        if written.auto.is_none() {
-            return Ok(written);
+    /// Replaces `[auto]` with relationships. Also returns the network as written, if it has `[auto]`.
+    fn expand_planned(
+        &self,
+        planned: Planned,
+    ) -> (Result<Concrete, NetworkRefusal>, Option<Network>) {
+        match planned {
+            Planned::Concrete(concrete) => (Ok(concrete), None),
+            Planned::Written(written) => {
+                let expanded = parse_unnumbered(self.expand(written.to_wire()));
+                (expanded.map(Concrete::from), Some(written))
+            }
         }
-        parse_unnumbered(self.expand(written.to_wire()))
     }
 
     /// Gives a version and ids to a concrete configuration.
     fn number_network(
         &mut self,
-        network: Network,
+        concrete: Concrete,
         version: u64,
-    ) -> Result<(Network, Renumbered), NetworkRefusal> {
+    ) -> Result<Numbered, NetworkRefusal> {
+        let Concrete { network, unchanged } = concrete;
+
         // A configuration that is invalid even without ids must not use up any.
         let network = network.with_version(version).map_err(invalid)?;
         let renumbered = self.fit_hosts(&network)?;
@@ -147,15 +173,21 @@ impl Machine {
             &self.sessions,
             &self.pools,
             network,
+            &unchanged,
         )?;
-        let numbered = install::number_pools(
+        let network = install::number_pools(
             &mut self.cluster,
             &self.pools,
             &self.ranges,
             &self.leases,
             network,
+            &unchanged,
         )?;
-        Ok((numbered, renumbered))
+        Ok(Numbered {
+            network,
+            unchanged,
+            renumbered,
+        })
     }
 
     /// Checks that the hosts of the store and of a new network can coexist, and returns those that it renumbers.
@@ -170,13 +202,18 @@ impl Machine {
     /// Activates a configuration whose ids have been assigned.
     fn activate_network(
         &mut self,
-        (mut numbered, renumbered): (Network, Renumbered),
+        numbered: Numbered,
         unexpanded: Option<v1::Unexpanded>,
         out: &mut Applied,
     ) -> u64 {
+        let Numbered {
+            network: mut numbered,
+            unchanged,
+            renumbered,
+        } = numbered;
         numbered.unexpanded = unexpanded;
         let version = numbered.version;
-        let changes_deadlines = install::changes_deadlines(&self.pools, &numbered);
+        let changes_deadlines = install::changes_deadlines(&self.pools, &numbered, &unchanged);
 
         if self
             .cluster
@@ -194,7 +231,7 @@ impl Machine {
             &mut self.pools,
             &mut self.ranges,
             &mut self.leases,
-            &numbered,
+            (&numbered, &unchanged),
             out,
         );
 
@@ -213,6 +250,7 @@ impl Machine {
             &mut self.host_writer(),
             old.as_deref(),
             &network,
+            unchanged.other_links(&network),
             renumbered,
             out,
         );
@@ -240,7 +278,7 @@ impl Machine {
             .as_deref()
             .and_then(versions::unexpanded);
 
-        match parse_unnumbered(next).and_then(|next| self.number_network(next, version)) {
+        match parse_unnumbered(next).and_then(|next| self.number_network(next.into(), version)) {
             Ok(network) => {
                 Outcome::Rebalanced(Some(self.activate_network(network, unexpanded, out)))
             }

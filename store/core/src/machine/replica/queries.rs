@@ -13,14 +13,18 @@ use crate::machine::rules::membership;
 use crate::machine::rules::names::{self, NameJob};
 use crate::machine::rules::network::{rebalance, versions};
 use crate::machine::rules::recovery::unconfirmed;
-use crate::machine::tables::{Conflict, Counters, NameCounts, RangeUse, WaitEnd, ZoneQueues};
+use crate::machine::tables::{
+    Conflict, Counters, NameCounts, RangeState, RangeUse, WaitEnd, ZoneQueues,
+};
 use leasehold_model::host::{Host, HostKey, Reservation};
 use leasehold_model::lookup::AnswerKeys;
 use leasehold_model::network::Network;
 use leasehold_model::pool::Pool;
+use leasehold_model::range_block::RangeBlock;
 use leasehold_model::range_map;
 use leasehold_model::session::{Inquiry, RangeRecord};
 use leasehold_proto::lease::{Lease, LeaseState};
+use leasehold_proto::lifetimes::Timing;
 use leasehold_proto::reconfigure::ReconfigureSecret;
 use leasehold_proto::registration::Registration;
 use leasehold_proto::time::ClusterTime;
@@ -260,31 +264,46 @@ impl Machine {
         (owner.open, owner.closed)
     }
 
-    /// Owned ranges after `after`, in order. Read them in chunks to avoid holding the lock for long.
+    /// Owned ranges after `after`, in order. Each item has the records of one block. Read them in chunks to avoid
+    /// holding the lock for long.
     pub(crate) fn owned_ranges_above(
         &self,
         after: Option<RangeId>,
-    ) -> impl Iterator<Item = RangeRecord> {
-        self.ranges.owned_above(after).filter_map(|range| {
-            let state = self.ranges.get(&range)?;
-            let used = state.used;
-            let (RangeUse::Granted(owner) | RangeUse::Closed(owner)) = used else {
-                return None;
-            };
+    ) -> impl Iterator<Item = (RangeBlock, Vec<RangeRecord>)> {
+        let from = after.unwrap_or(*range_map::ALL.start());
+        let blocks = self.ranges.owned_blocks(from..=*range_map::ALL.end());
 
-            let frontend = self
-                .sessions
-                .get(&owner)
-                .map(|session| session.frontend.clone());
-            let closed = matches!(used, RangeUse::Closed(_));
-            Some(RangeRecord {
-                range,
-                owner,
-                frontend,
-                closed,
-                fresh: false,
-                replaced: state.replaced,
-            })
+        blocks.filter_map(move |block| {
+            let block = block.filter(|range| Some(range) != after)?;
+            let parts = self.ranges.states(block).into_iter();
+            let records = parts.filter_map(|(ranges, state)| self.range_record(ranges, state));
+            Some((block, records.collect()))
+        })
+    }
+
+    /// The effective settings of the safety margin.
+    pub(crate) fn timing(&self) -> Timing {
+        self.cluster.timing()
+    }
+
+    /// The session that owns a range, unless it has terminated.
+    pub(crate) fn open_range_owner(&self, range: RangeId) -> Option<Epoch> {
+        match self.ranges.get(&range)?.used {
+            RangeUse::Granted(owner) => Some(owner),
+            RangeUse::Closed(_) | RangeUse::Free | RangeUse::Skipped => None,
+        }
+    }
+
+    fn range_record(&self, ranges: RangeBlock, state: RangeState) -> Option<RangeRecord> {
+        let owner = state.owner()?;
+        let session = self.sessions.get(&owner);
+        Some(RangeRecord {
+            ranges,
+            owner,
+            frontend: session.map(|session| session.frontend.clone()),
+            closed: matches!(state.used, RangeUse::Closed(_)),
+            fresh: false,
+            replaced: state.replaced,
         })
     }
 
@@ -610,7 +629,7 @@ impl Machine {
     /// The configuration of a kept version, as it was written, with the server DUIDs of that time.
     #[must_use]
     pub fn version(&self, number: u64) -> Option<v1::Network> {
-        v1::Network::decode(self.cluster.versions.get(&number)?.network.as_slice()).ok()
+        v1::Network::decode(&self.cluster.versions.get(&number)?.network[..]).ok()
     }
 
     /// The secret from which clients' keys are derived. None until a link needs it.

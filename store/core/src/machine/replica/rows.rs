@@ -10,9 +10,9 @@ use crate::machine::outcome::{Applied, RecordKey};
 use crate::machine::rules::network::{cleanup, versions};
 use crate::machine::tables::{
     Conflict, DataLossTable, Holds, Identity, LeaseChange, LostCluster, Margins, Members,
-    PoolState, RangeState, Reconfigure, RowKey, Session,
+    PoolState, Reconfigure, RowKey, Session,
 };
-use crate::row::{Row, RowError};
+use crate::row::{Row, RowError, Rows};
 use leasehold_model::host::Host;
 use leasehold_model::network::Network;
 use leasehold_proto::convert::{ConvertError, address};
@@ -48,11 +48,6 @@ impl Machine {
                 _ => None,
             }));
 
-        let row = |key: &RowKey| Row {
-            key: key.encode(),
-            value: self.row(*key),
-        };
-
         // Rows are written in key order, so the leases go between the families before and after
         // theirs.
         let (before, after) = changed
@@ -60,7 +55,9 @@ impl Machine {
         out.rows
             .reserve(changed.len() + leases.len(), TYPICAL_LEASE_LEN);
 
-        out.rows.extend(before.iter().map(row));
+        for key in before {
+            self.write_row(*key, &mut out.rows);
+        }
         for LeaseChange { prefix, new, .. } in leases {
             let value = new
                 .as_ref()
@@ -68,7 +65,27 @@ impl Machine {
             out.rows
                 .write(|bytes| RowKey::Lease(*prefix).write(bytes), value);
         }
-        out.rows.extend(after.iter().map(row));
+        for key in after {
+            self.write_row(*key, &mut out.rows);
+        }
+    }
+
+    fn write_row(&self, key: RowKey, rows: &mut Rows) {
+        // These grow with the whole network.
+        if let RowKey::Network = key
+            && let Some(network) = self.cluster.network.clone()
+        {
+            rows.defer(&key.encode(), move || network.to_wire().encode_to_vec());
+        } else if let RowKey::Version(number) = key
+            && let Some(version) = self.cluster.versions.get(&number).cloned()
+        {
+            rows.defer(&key.encode(), move || version.encode_to_vec());
+        } else {
+            rows.extend([Row {
+                key: key.encode(),
+                value: self.row(key),
+            }]);
+        }
     }
 
     /// The keys of the changed rows, in no order. The lease table reports its changes separately.
@@ -88,7 +105,11 @@ impl Machine {
         );
         add_keys(keys, RowKey::Pool, self.pools.take_changed());
         add_keys(keys, RowKey::Session, self.sessions.take_changed());
-        add_keys(keys, RowKey::Range, self.ranges.take_changed());
+        add_keys(
+            keys,
+            RowKey::Range,
+            self.ranges.take_changed(self.cluster.format),
+        );
         add_keys(keys, RowKey::Conflict, self.leases.conflicts.take_changed());
         add_keys(
             keys,
@@ -134,7 +155,7 @@ impl Machine {
             )
             .chain(self.pools.keys().map(|k| RowKey::Pool(*k)))
             .chain(self.sessions.keys().map(|k| RowKey::Session(*k)))
-            .chain(self.ranges.iter().map(|(range, _)| RowKey::Range(range)))
+            .chain(self.ranges.row_keys(self.cluster.format).map(RowKey::Range))
             .chain(
                 self.leases
                     .range(..)
@@ -198,7 +219,7 @@ impl Machine {
                 .encode_to_vec(),
             RowKey::Pool(id) => self.pools.get(&id)?.to_row().encode_to_vec(),
             RowKey::Session(epoch) => self.sessions.get(&epoch)?.to_row(epoch).encode_to_vec(),
-            RowKey::Range(range) => self.ranges.get(&range)?.to_row(range).encode_to_vec(),
+            RowKey::Range(range) => self.ranges.row(range, self.cluster.format)?.encode_to_vec(),
             RowKey::Lease(prefix) => self.leases.get(&prefix)?.encode_to_vec(),
             RowKey::Draining => {
                 if self.cluster.draining.is_empty() {
@@ -359,7 +380,7 @@ impl Machine {
         match kind {
             RowKey::Cluster => self.load_cluster(&decode(value)?)?,
             RowKey::Network => {
-                let network = Network::from_wire(&decode(value)?).map_err(|e| {
+                let network = Network::try_from(decode::<v1::Network>(value)?).map_err(|e| {
                     InvalidRow::Network(e.iter().map(ToString::to_string).collect())
                 })?;
                 self.cluster.network = Some(Arc::new(network));
@@ -372,9 +393,7 @@ impl Machine {
             RowKey::Session(epoch) => self
                 .sessions
                 .load(epoch, Session::from_row(&decode(value)?)?),
-            RowKey::Range(range) => self
-                .ranges
-                .load(range, RangeState::from_row(&decode(value)?)),
+            RowKey::Range(range) => self.ranges.load(range, &decode(value)?),
             RowKey::Lease(_) => self.leases.load(&Lease::decode(value)?),
             RowKey::Draining => {
                 let row: v1::DrainingRow = decode(value)?;
@@ -428,7 +447,7 @@ impl Machine {
                 check_format(row.format_version)?;
                 self.cluster.lost_cluster = LostCluster::from_row(&row)?;
             }
-            RowKey::Version(number) => self.cluster.versions.load(number, decode(value)?),
+            RowKey::Version(number) => self.cluster.versions.load(number, Arc::new(decode(value)?)),
             RowKey::Name(address) => self.dns.load(address, decode(value)?),
             RowKey::Event(number) => self.event_log.load(number, decode(value)?),
             RowKey::Sample(number) => self.samples.load(number, decode(value)?),

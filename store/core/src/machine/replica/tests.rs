@@ -6,16 +6,11 @@ use crate::machine::error::InvariantError;
 use crate::machine::tables::events::{
     EVENTS_MAX, PREVIOUS_HOSTS_BYTES_MAX, RECORDS_MAX, SAMPLES_MAX,
 };
-use leasehold_proto::lifetimes::Timing;
 use leasehold_proto::time::ClusterTime;
 use leasehold_proto::types::{LogIndex, PoolId};
 use leasehold_proto::v1::{AuditRecord, EventRow};
 
 impl Machine {
-    pub(crate) fn timing(&self) -> Timing {
-        self.cluster.timing()
-    }
-
     pub(crate) fn timer_count(&self) -> usize {
         self.timers.len()
     }

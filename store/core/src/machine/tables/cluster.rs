@@ -39,7 +39,7 @@ pub(crate) struct Cluster {
     /// The configuration as written, if the store expands parts of it.
     pub(crate) written: Option<Arc<v1::Network>>,
     /// Recent configurations applied by operators, by version.
-    pub(crate) versions: Records<u64, v1::VersionRow>,
+    pub(crate) versions: Records<u64, Arc<v1::VersionRow>>,
     pub(crate) next_id: u32,
     pub(crate) margins: Margins,
     /// Frontends that return their ranges and are granted no new ones until draining is turned off.

@@ -147,6 +147,17 @@ impl PoolIndex {
             .map(|(_, pool)| *pool)
     }
 
+    /// The pools with this first address, by id.
+    pub(super) fn starting_at(&self, first: u128) -> impl Iterator<Item = PoolId> {
+        let start = self
+            .by_address
+            .partition_point(|extent| extent.first < first);
+        self.by_address[start..]
+            .iter()
+            .take_while(move |extent| extent.first == first)
+            .map(|extent| extent.pool)
+    }
+
     /// The pools that have an address in `first..=last`.
     pub(super) fn overlapping(&self, first: u128, last: u128) -> impl Iterator<Item = PoolId> {
         let start = self

@@ -49,10 +49,10 @@ impl PoolTable {
         }
     }
 
-    /// Consumes the next never-granted range.
-    pub(crate) fn use_fresh_range(&mut self, id: PoolId) {
+    /// Consumes the next never-granted ranges.
+    pub(crate) fn use_fresh_ranges(&mut self, id: PoolId, count: u64) {
         if let Some(state) = self.records.get_mut(&id) {
-            state.next_fresh_index += 1;
+            state.next_fresh_index += count;
         }
     }
 
@@ -158,6 +158,18 @@ impl PoolTable {
         self.index()
             .overlapping(first, last)
             .filter_map(|id| self.get(&id))
+    }
+
+    /// The pools with this first address, by id.
+    pub(crate) fn starting_at(&self, first: u128) -> impl Iterator<Item = &PoolState> {
+        self.index()
+            .starting_at(first)
+            .filter_map(|id| self.get(&id))
+    }
+
+    /// The pools that may have something to release, by id. They include all that are retired or truncated.
+    pub(crate) fn unsettled(&self) -> impl Iterator<Item = &PoolState> {
+        self.unsettled.iter().filter_map(|id| self.get(id))
     }
 
     /// The retired pools that overlap `successor`.

@@ -5,11 +5,13 @@
 
 use super::address_spans::AddressSpans;
 use crate::machine::error::IndexError;
+use crate::machine::format::Format;
+use leasehold_model::range_block::RangeBlock;
 use leasehold_model::range_map::{self, RangeMap};
 use leasehold_proto::types::{Epoch, PoolId, RangeId};
 use leasehold_proto::v1;
-use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Deref;
+use std::collections::BTreeMap;
+use std::ops::{Deref, RangeInclusive};
 
 /// What a range is used for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -56,19 +58,20 @@ impl RangeState {
         self.owner().is_some()
     }
 
-    pub(crate) fn to_row(self, range: RangeId) -> v1::RangeRow {
+    /// A row that does not yet say which ranges it is for.
+    fn to_row(self) -> v1::RangeRow {
         v1::RangeRow {
-            range: Some(range.into()),
             owner: self.owner().unwrap_or(Epoch::NONE).0,
             closed: matches!(self.used, RangeUse::Closed(_)),
             unclean: self.unclean,
             passed: self.used == RangeUse::Skipped,
             replaced: self.replaced,
             reopened: self.reopened,
+            ..Default::default()
         }
     }
 
-    pub(crate) fn from_row(row: &v1::RangeRow) -> Self {
+    fn from_row(row: &v1::RangeRow) -> Self {
         let owner = Epoch(row.owner);
         let used = match (owner.is_none(), row.closed, row.passed) {
             (true, _, false) => RangeUse::Free,
@@ -90,98 +93,45 @@ impl RangeState {
 pub(crate) struct RangeTable {
     records: RangeMap<RangeState>,
     /// The ranges whose rows must be written or deleted.
-    changed: BTreeSet<RangeId>,
+    changed: RangeMap<()>,
     /// The open and closed ranges of each session that has any.
     by_owner: BTreeMap<Epoch, RangeMap<()>>,
+    free: RangeMap<()>,
+    skipped: RangeMap<()>,
     pools: BTreeMap<PoolId, PoolRanges>,
     owners: BTreeMap<Epoch, OwnerRanges>,
     /// Addresses that were granted by pools, or parts of pools, that no longer exist.
     pub(crate) granted_before: AddressSpans,
 }
 
-/// The ranges of one session.
-#[derive(Debug, Default, Clone, Copy)]
+/// The numbers of one session's ranges.
+#[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct OwnerRanges {
     pub(crate) open: u64,
     pub(crate) closed: u64,
-    /// No open range comes before this one. It only shortens searches, and may differ between replicas.
-    open_from: Option<RangeId>,
 }
 
-impl OwnerRanges {
-    fn update(&mut self, range: RangeId, is_open: bool, added: bool) {
-        let count = if is_open {
-            &mut self.open
-        } else {
-            &mut self.closed
-        };
-        *count = if added {
-            *count + 1
-        } else {
-            count.saturating_sub(1)
-        };
-
-        if is_open && added && self.open_from.is_none_or(|from| range < from) {
-            self.open_from = Some(range);
-        }
-    }
-}
-
-/// The ranges of one pool generation.
+/// The numbers of one pool generation's ranges.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct PoolRanges {
-    /// The number of open ranges that have an owner.
+    /// Open ranges that have an owner.
     pub(crate) granted: u64,
-    /// The number of closed ranges by owner.
+    /// Closed ranges by owner.
     pub(crate) closed: BTreeMap<Epoch, u64>,
-    /// Indexes of previously granted, unowned ranges in which no other pool holds anything.
-    pub(crate) free: BTreeSet<u64>,
-    /// Indexes of unowned ranges in which another pool may hold something.
-    pub(crate) skipped: BTreeSet<u64>,
+    /// Free and skipped ranges.
+    unowned: u64,
 }
 
 static NO_RANGES: PoolRanges = PoolRanges {
     granted: 0,
     closed: BTreeMap::new(),
-    free: BTreeSet::new(),
-    skipped: BTreeSet::new(),
+    unowned: 0,
 };
 
 impl PoolRanges {
     /// The total number of range records.
     pub(crate) fn all(&self) -> u64 {
-        let owned = self.granted + self.closed.values().sum::<u64>();
-        owned + self.free.len() as u64 + self.skipped.len() as u64
-    }
-
-    fn update(&mut self, index: u64, used: RangeUse, added: bool) {
-        let change = |count: &mut u64| {
-            *count = if added {
-                *count + 1
-            } else {
-                count.saturating_sub(1)
-            }
-        };
-        let change_set = |set: &mut BTreeSet<u64>| {
-            if added {
-                set.insert(index);
-            } else {
-                set.remove(&index);
-            }
-        };
-
-        match used {
-            RangeUse::Granted(_) => change(&mut self.granted),
-            RangeUse::Closed(owner) => {
-                let count = self.closed.entry(owner).or_default();
-                change(count);
-                if *count == 0 {
-                    self.closed.remove(&owner);
-                }
-            }
-            RangeUse::Free => change_set(&mut self.free),
-            RangeUse::Skipped => change_set(&mut self.skipped),
-        }
+        self.granted + self.closed.values().sum::<u64>() + self.unowned
     }
 }
 
@@ -194,18 +144,28 @@ impl Deref for RangeTable {
 }
 
 impl RangeTable {
-    /// Inserts or replaces a record.
-    pub(crate) fn set(&mut self, range: RangeId, state: RangeState) {
-        self.remove_from_indexes(range);
-        self.load(range, state);
-        self.changed.insert(range);
+    /// Inserts or replaces records.
+    pub(crate) fn set(&mut self, ranges: impl Into<RangeBlock>, state: RangeState) {
+        let ranges = ranges.into();
+        self.forget(ranges);
+        self.add(ranges, state);
+        self.changed.insert(ranges, ());
     }
 
-    pub(crate) fn forget(&mut self, range: RangeId) {
-        if self.remove_from_indexes(range) {
-            self.records.remove(&range);
-            self.changed.insert(range);
+    pub(crate) fn forget(&mut self, ranges: impl Into<RangeBlock>) {
+        for (part, state) in self.states(ranges.into()) {
+            self.records.remove(part);
+            self.update_indexes(part, state, false);
+            self.changed.insert(part, ());
         }
+    }
+
+    /// Divides ranges by their states, and omits those without a record.
+    pub(crate) fn states(&self, ranges: RangeBlock) -> Vec<(RangeBlock, RangeState)> {
+        let parts = self.records.parts(ranges);
+        parts
+            .filter_map(|(part, state)| Some((part, *state?)))
+            .collect()
     }
 
     /// Forbids adoption in a range (R7).
@@ -238,19 +198,17 @@ impl RangeTable {
         }
     }
 
-    /// Skips a free range of a crashed session, so that it is granted last in case its disk was reverted (R12).
-    pub(crate) fn mark_reopened(&mut self, range: RangeId) {
-        if let Some(&state) = self.records.get(&range)
-            && state.used == RangeUse::Free
-        {
-            self.set(
-                range,
-                RangeState {
+    /// Skips free ranges of a crashed session, so that they are granted last in case its disk was reverted (R12).
+    pub(crate) fn mark_reopened(&mut self, ranges: RangeBlock) {
+        for (part, state) in self.states(ranges) {
+            if state.used == RangeUse::Free {
+                let skipped = RangeState {
                     used: RangeUse::Skipped,
                     reopened: true,
                     ..state
-                },
-            );
+                };
+                self.set(part, skipped);
+            }
         }
     }
 
@@ -259,45 +217,55 @@ impl RangeTable {
         self.set(range, RangeState::UNKNOWN);
     }
 
-    /// Loads a record from its row.
-    pub(crate) fn load(&mut self, range: RangeId, state: RangeState) {
-        self.records.insert(range, state);
-        self.count(range, state, true);
-
-        if let Some(owner) = state.owner() {
-            self.by_owner.entry(owner).or_default().insert(range, ());
-        }
+    /// Adds records for ranges that have none.
+    fn add(&mut self, ranges: RangeBlock, state: RangeState) {
+        self.records.insert(ranges, state);
+        self.update_indexes(ranges, state, true);
     }
 
-    /// Returns whether the range has a record.
-    fn remove_from_indexes(&mut self, range: RangeId) -> bool {
-        let Some(state) = self.records.get(&range).copied() else {
-            return false;
+    /// Adds records to the indexes and totals, or removes them.
+    fn update_indexes(&mut self, ranges: RangeBlock, state: RangeState, is_added: bool) {
+        let count = |total: &mut u64| {
+            *total = if is_added {
+                *total + ranges.count()
+            } else {
+                total.saturating_sub(ranges.count())
+            }
         };
-        self.count(range, state, false);
+        let list = |index: &mut RangeMap<()>| {
+            if is_added {
+                index.insert(ranges, ());
+            } else {
+                index.remove(ranges);
+            }
+        };
 
-        if let Some(owner) = state.owner()
-            && let Some(owned) = self.by_owner.get_mut(&owner)
-        {
-            owned.remove(&range);
-            if owned.is_empty() {
-                self.by_owner.remove(&owner);
+        let pool = self.pools.entry(ranges.pool()).or_default();
+        match state.used {
+            RangeUse::Granted(owner) => {
+                count(&mut pool.granted);
+                count(&mut self.owners.entry(owner).or_default().open);
+            }
+            RangeUse::Closed(owner) => {
+                count(pool.closed.entry(owner).or_default());
+                pool.closed.retain(|_, total| *total > 0);
+                count(&mut self.owners.entry(owner).or_default().closed);
+            }
+            RangeUse::Free => {
+                count(&mut pool.unowned);
+                list(&mut self.free);
+            }
+            RangeUse::Skipped => {
+                count(&mut pool.unowned);
+                list(&mut self.skipped);
             }
         }
-        true
-    }
-
-    /// Adds a record to the totals of its pool and its owner, or removes it from them.
-    fn count(&mut self, range: RangeId, state: RangeState, added: bool) {
-        self.pools
-            .entry(range.pool)
-            .or_default()
-            .update(range.index, state.used, added);
 
         if let Some(owner) = state.owner() {
-            let counts = self.owners.entry(owner).or_default();
-            counts.update(range, state.used == RangeUse::Granted(owner), added);
-            if counts.open + counts.closed == 0 {
+            let owned = self.by_owner.entry(owner).or_default();
+            list(owned);
+            if owned.is_empty() {
+                self.by_owner.remove(&owner);
                 self.owners.remove(&owner);
             }
         }
@@ -311,65 +279,78 @@ impl RangeTable {
         self.owners.get(&owner).copied().unwrap_or_default()
     }
 
-    /// A session's first open ranges. Repeated calls do not scan the closed ones again.
-    pub(crate) fn first_open(&mut self, owner: Epoch, limit: usize) -> Vec<RangeId> {
-        let Some(counts) = self.owners.get_mut(&owner).filter(|counts| counts.open > 0) else {
-            return Vec::new();
-        };
-        let Some(owned) = self.by_owner.get(&owner) else {
-            return Vec::new();
-        };
-
-        let from = counts.open_from.unwrap_or(*range_map::ALL.start());
-        let mut open = Vec::new();
-        for (range, ()) in owned.range(from..=*range_map::ALL.end()) {
-            if open.len() == limit {
-                break;
-            }
-            if self
-                .records
-                .get(&range)
-                .is_some_and(|state| state.used == RangeUse::Granted(owner))
-            {
-                open.push(range);
-            }
-        }
-
-        counts.open_from = open.first().copied().or(counts.open_from);
-        open
-    }
-
     /// Drops the indexes of a pool that has no ranges left.
     pub(crate) fn forget_pool(&mut self, pool: PoolId) {
         self.pools.remove(&pool);
     }
 
-    /// Every range that has an owner.
-    pub(crate) fn owned(&self) -> impl Iterator<Item = RangeId> {
-        self.owned_above(None)
+    /// Which of these indexes are free ranges.
+    pub(crate) fn free_in(
+        &self,
+        pool: PoolId,
+        indexes: RangeInclusive<u64>,
+    ) -> impl Iterator<Item = u64> {
+        let found = self.free.range(range_map::in_pool(pool, indexes));
+        found.map(|(range, ())| range.index)
     }
 
-    /// The owned ranges after `after`, in order.
-    pub(crate) fn owned_above(&self, after: Option<RangeId>) -> impl Iterator<Item = RangeId> {
-        let from = after.unwrap_or(*range_map::ALL.start());
-        self.records
-            .matching(from..=*range_map::ALL.end(), RangeState::is_owned)
-            .map(|(range, _)| range)
-            .filter(move |range| Some(*range) != after)
+    /// Which of these indexes are skipped ranges.
+    pub(crate) fn skipped_in(
+        &self,
+        pool: PoolId,
+        indexes: RangeInclusive<u64>,
+    ) -> impl DoubleEndedIterator<Item = u64> {
+        let found = self.skipped.range(range_map::in_pool(pool, indexes));
+        found.map(|(range, ())| range.index)
+    }
+
+    /// A pool's free ranges, and then its skipped ones.
+    pub(crate) fn unowned_blocks(&self, pool: PoolId) -> impl Iterator<Item = RangeBlock> {
+        [&self.free, &self.skipped]
+            .into_iter()
+            .flat_map(move |index| index.blocks(range_map::pool_from(pool, 0), |()| true))
+    }
+
+    /// The ranges in `span` that have an owner.
+    pub(crate) fn owned_blocks(
+        &self,
+        span: RangeInclusive<RangeId>,
+    ) -> impl Iterator<Item = RangeBlock> {
+        self.records.blocks(span, RangeState::is_owned)
+    }
+
+    /// A session's open ranges.
+    pub(crate) fn open_blocks(&self, owner: Epoch) -> impl Iterator<Item = RangeBlock> {
+        let is_open = move |state: &RangeState| state.used == RangeUse::Granted(owner);
+        let has_any = self.of_owner(owner).open > 0;
+        let open = has_any.then(|| self.records.blocks(range_map::ALL, is_open));
+        open.into_iter().flatten()
     }
 
     /// A session's ranges, ordered by pool and index. With `from`, only those in that pool from that index on.
+    pub(crate) fn blocks_of(
+        &self,
+        owner: Epoch,
+        from: Option<RangeId>,
+    ) -> impl Iterator<Item = RangeBlock> + use<'_> {
+        let span = match from {
+            Some(range) => range_map::pool_from(range.pool, range.index),
+            None => range_map::ALL,
+        };
+        let owned = self.by_owner.get(&owner);
+        owned
+            .map(|owned| owned.blocks(span, |()| true))
+            .into_iter()
+            .flatten()
+    }
+
+    /// Like [`Self::blocks_of`], range by range.
     pub(crate) fn owned_from(
         &self,
         owner: Epoch,
         from: Option<RangeId>,
     ) -> impl Iterator<Item = RangeId> + use<'_> {
-        let span = match from {
-            Some(range) => range_map::pool_from(range.pool, range.index),
-            None => range_map::ALL,
-        };
-        let owned = self.by_owner.get(&owner).map(|owned| owned.range(span));
-        owned.into_iter().flatten().map(|(range, ())| range)
+        self.blocks_of(owner, from).flat_map(RangeBlock::iter)
     }
 
     pub(crate) fn owned_by(&self, owner: Epoch, pool: Option<PoolId>) -> Vec<RangeId> {
@@ -394,21 +375,14 @@ impl RangeTable {
 
     /// Whether any range of a pool with an index in `first..=last` is owned.
     pub(crate) fn is_owned_between(&self, pool: PoolId, first: u64, last: u64) -> bool {
-        let span = RangeId { pool, index: first }..=RangeId { pool, index: last };
-        self.records
-            .matching(span, RangeState::is_owned)
-            .next()
-            .is_some()
+        let span = range_map::in_pool(pool, first..=last);
+        self.owned_blocks(span).next().is_some()
     }
 
     /// The number of owned ranges of a pool with an index in `first..=last`.
     pub(crate) fn count_owned_between(&self, pool: PoolId, first: u64, last: u64) -> u64 {
-        let span = RangeId { pool, index: first }..=RangeId { pool, index: last };
+        let span = range_map::in_pool(pool, first..=last);
         self.records.count(span, RangeState::is_owned)
-    }
-
-    pub(crate) fn take_changed(&mut self) -> BTreeSet<RangeId> {
-        std::mem::take(&mut self.changed)
     }
 
     /// Checks the indexes against the records.
@@ -417,19 +391,14 @@ impl RangeTable {
     /// Identifies the inconsistent pool.
     pub(crate) fn check(&self) -> Result<(), IndexError> {
         let mut rebuilt = Self::default();
-        for (range, state) in self.records.iter() {
-            rebuilt.load(range, *state);
+        for block in self.records.blocks(range_map::ALL, |_| true) {
+            for (part, state) in self.states(block) {
+                rebuilt.add(part, state);
+            }
         }
 
-        let counts = |table: &Self| {
-            Vec::from_iter(
-                table
-                    .owners
-                    .iter()
-                    .map(|(owner, n)| (*owner, n.open, n.closed)),
-            )
-        };
-        if counts(&rebuilt) != counts(self) || rebuilt.by_owner != self.by_owner {
+        let has_same_owners = rebuilt.owners == self.owners && rebuilt.by_owner == self.by_owner;
+        if !has_same_owners || rebuilt.free != self.free || rebuilt.skipped != self.skipped {
             return Err(IndexError::RangeOwners);
         }
 
@@ -446,4 +415,61 @@ impl RangeTable {
             None => Ok(()),
         }
     }
+}
+
+/// Rows. Each holds a block, or a single range before format 7.
+impl RangeTable {
+    pub(crate) fn row_keys(&self, format: Format) -> impl Iterator<Item = RangeId> {
+        row_keys(&self.records, format)
+    }
+
+    pub(crate) fn take_changed(&mut self, format: Format) -> Vec<RangeId> {
+        row_keys(&std::mem::take(&mut self.changed), format).collect()
+    }
+
+    pub(crate) fn row(&self, key: RangeId, format: Format) -> Option<v1::RangeRow> {
+        if !format.has_range_blocks() {
+            return Some(v1::RangeRow {
+                range: Some(key.into()),
+                ..self.records.get(&key)?.to_row()
+            });
+        }
+
+        let block = RangeBlock::starting_at(key);
+        let part = |(ranges, state): (RangeBlock, RangeState)| v1::RangeRow {
+            block_mask: ranges.mask(),
+            ..state.to_row()
+        };
+        let parts = Vec::from_iter(self.states(block).into_iter().map(part));
+        (key == block.start() && !parts.is_empty()).then(|| v1::RangeRow {
+            parts,
+            ..Default::default()
+        })
+    }
+
+    /// Loads the records in a row of any format.
+    pub(crate) fn load(&mut self, key: RangeId, row: &v1::RangeRow) {
+        let block = RangeBlock::from(key);
+        if row.parts.is_empty() {
+            self.add(block, RangeState::from_row(row));
+        }
+
+        for part in &row.parts {
+            if let Some(ranges) = block.with_mask(part.block_mask) {
+                self.add(ranges, RangeState::from_row(part));
+            }
+        }
+    }
+}
+
+fn row_keys<V: Eq>(ranges: &RangeMap<V>, format: Format) -> impl Iterator<Item = RangeId> {
+    let keys = move |block: RangeBlock| {
+        if format.has_range_blocks() {
+            block.start().into()
+        } else {
+            block
+        }
+    };
+    let blocks = ranges.blocks(range_map::ALL, |_| true);
+    blocks.map(keys).flat_map(RangeBlock::iter)
 }

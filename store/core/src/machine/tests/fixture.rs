@@ -1,9 +1,10 @@
 //! Test fixture: a state machine with a manual clock, two partners and automatic batch numbering.
 
 use crate::machine::{
-    Applied, Audience, Bootstrap, Command, CommandBatch, FORMAT_VERSION, Machine, Outcome,
+    Applied, Audience, Bootstrap, Command, CommandBatch, Event, FORMAT_VERSION, Machine, Outcome,
     invariants,
 };
+use leasehold_model::range_block::RangeBlock;
 use leasehold_model::session::{
     BatchOutcome, HostProof, RangeRequest, SessionBatch, StoreEvent, UpdateRefusal,
 };
@@ -106,7 +107,13 @@ impl Fixture {
 
     /// A bootstrapped cluster with the default network applied.
     pub(super) fn new() -> Self {
+        Self::in_format(FORMAT_VERSION)
+    }
+
+    /// Like [`Fixture::new`], for a cluster that has seen no newer format.
+    pub(super) fn in_format(format: u32) -> Self {
         let mut fx = Self::empty(ClusterTime::from_millis(1000));
+        fx.format = format;
         let bootstrap = Bootstrap {
             id: ClusterId(1),
             cluster: "test".into(),
@@ -288,13 +295,14 @@ impl Fixture {
             .events
             .iter()
             .filter_map(|e| match &e.event {
-                StoreEvent::Range(r) if r.owner == epoch && !r.closed => Some(r.range),
+                StoreEvent::Range(r) if r.owner == epoch && !r.closed => Some(r.ranges),
                 _ => None,
             })
+            .flat_map(RangeBlock::iter)
             .collect()
     }
 
-    /// Requests ranges of a pool and returns all events except the batch outcome.
+    /// Requests ranges of a pool and returns all events except the batch outcome, with one for each range.
     pub(super) fn request(
         &mut self,
         epoch: Epoch,
@@ -303,15 +311,18 @@ impl Fixture {
     ) -> Vec<(Audience, StoreEvent)> {
         let mut batch = self.batch(epoch);
         batch.requests.push(RangeRequest::new(pool, ranges));
-        let events = self
-            .send(batch)
-            .1
-            .events
-            .into_iter()
-            .map(|e| (e.audience, e.event));
+
+        let mut events = Vec::new();
+        for Event { audience, event } in self.send(batch).1.events {
+            match event {
+                StoreEvent::Batch(_) => {}
+                StoreEvent::Range(record) => {
+                    events.extend(record.split().map(|one| (audience, StoreEvent::Range(one))))
+                }
+                other => events.push((audience, other)),
+            }
+        }
         events
-            .filter(|(_, e)| !matches!(e, StoreEvent::Batch(_)))
-            .collect()
     }
 
     pub(super) fn return_ranges(&mut self, epoch: Epoch, ranges: &[RangeId]) {

@@ -59,7 +59,7 @@ fn range_of_a(fx: &Fixture, index: u64, owner: Epoch, closed: bool) -> RangeReco
         index,
     };
     RangeRecord {
-        range,
+        ranges: range.into(),
         owner,
         frontend: Some(frontend("a")),
         closed,

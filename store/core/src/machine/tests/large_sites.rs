@@ -6,7 +6,9 @@ use leasehold_model::session::{FileAuthor, HostProof, RangeRequest, StoreEvent, 
 use leasehold_proto::types::{ClusterId, Epoch, PoolId, RangeId};
 use leasehold_proto::v1;
 
-const RANGES_PER_POOL: usize = 64;
+const RANGES_PER_POOL: usize = 16;
+/// Each pool has one block of ranges, so these take more than one entry.
+const MANY_POOLS: usize = STEP_MAX + 512;
 const HOST: HostProof = HostProof {
     boot_id: [1; 16],
     lock_id: [2; 16],
@@ -44,7 +46,7 @@ fn site(pools: usize) -> (Fixture, Epoch, Vec<PoolId>) {
         .iter()
         .map(|pool| pool.id)
         .collect();
-    for some in ids.chunks(32) {
+    for some in ids.chunks(128) {
         let mut batch = fx.batch(owner);
         batch.requests = some
             .iter()
@@ -84,8 +86,12 @@ fn finish(fx: &mut Fixture) -> Vec<usize> {
 
 /// Runs an operation at two sizes.
 fn assert_linear_in_bounded_steps(rows_per_entry: impl Fn(usize) -> Vec<usize>) {
-    let small = rows_per_entry(40);
-    let large = rows_per_entry(160);
+    let small = rows_per_entry(MANY_POOLS / 2);
+    let large = rows_per_entry(2 * MANY_POOLS);
+    assert!(
+        large.iter().filter(|rows| **rows > STEP_MAX / 2).count() > 1,
+        "{large:?}"
+    );
     assert!(
         large.iter().all(|rows| *rows <= 2 * STEP_MAX + 100),
         "{large:?}"
@@ -145,8 +151,8 @@ fn ranges_of_a_crashed_session_close_and_later_reopen_in_bounded_steps() {
 
 #[test]
 fn power_cut_leaves_only_the_working_set_closed_also_after_a_store_restart() {
-    let (mut fx, old, ids) = site(160);
-    let in_use = [ids[0], ids[80], ids[159]].map(|pool| RangeId { pool, index: 3 });
+    let (mut fx, old, ids) = site(MANY_POOLS);
+    let in_use = [ids[0], ids[80], ids[MANY_POOLS - 1]].map(|pool| RangeId { pool, index: 3 });
     let author = FileAuthor {
         cluster: ClusterId(1),
         epoch: old,
@@ -174,8 +180,8 @@ fn power_cut_leaves_only_the_working_set_closed_also_after_a_store_restart() {
         .find(|session| session.current)
         .unwrap()
         .epoch;
-    fx.request(new, ids[159], 64);
-    assert_eq!(fx.machine.range_counts(new), (63, 0));
+    fx.request(new, ids[MANY_POOLS - 1], 16);
+    assert_eq!(fx.machine.range_counts(new), (15, 0));
     assert!(finish(&mut fx).iter().all(|rows| *rows <= STEP_MAX + 100));
     let closed = fx
         .machine
@@ -187,17 +193,20 @@ fn power_cut_leaves_only_the_working_set_closed_also_after_a_store_restart() {
 
 #[test]
 fn superseded_session_cannot_return_a_range_that_has_yet_to_be_closed() {
-    let (mut fx, old, ids) = site(160);
+    let (mut fx, old, ids) = site(MANY_POOLS);
     fx.open("a");
     fx.return_ranges(
         old,
         &[RangeId {
-            pool: ids[159],
+            pool: ids[MANY_POOLS - 1],
             index: 0,
         }],
     );
     finish(&mut fx);
-    assert_eq!(count(&fx, RangeStatus::Closed), 160 * RANGES_PER_POOL);
+    assert_eq!(
+        count(&fx, RangeStatus::Closed),
+        MANY_POOLS * RANGES_PER_POOL
+    );
 }
 
 #[test]
@@ -214,7 +223,7 @@ fn replaced_pools_are_deleted_in_bounded_steps() {
 
 #[test]
 fn pool_is_not_exhausted_while_a_stopped_session_still_has_its_ranges() {
-    let (mut fx, old, ids) = site(160);
+    let (mut fx, old, ids) = site(MANY_POOLS);
     stop(&mut fx, old);
     let new = fx.open("a");
     let last = *ids.last().unwrap();
@@ -233,7 +242,7 @@ fn pool_is_not_exhausted_while_a_stopped_session_still_has_its_ranges() {
 
 #[test]
 fn format_4_frees_all_ranges_with_the_closing_batch() {
-    let (mut fx, old, _) = site(40);
+    let (mut fx, old, _) = site(MANY_POOLS);
     fx.format = 4;
     stop(&mut fx, old);
     assert_eq!(count(&fx, RangeStatus::Granted), 0);
@@ -241,8 +250,11 @@ fn format_4_frees_all_ranges_with_the_closing_batch() {
 
 #[test]
 fn format_4_closes_all_ranges_with_the_next_session() {
-    let (mut fx, ..) = site(40);
+    let (mut fx, ..) = site(MANY_POOLS);
     fx.format = 4;
     fx.open("a");
-    assert_eq!(count(&fx, RangeStatus::Closed), 40 * RANGES_PER_POOL);
+    assert_eq!(
+        count(&fx, RangeStatus::Closed),
+        MANY_POOLS * RANGES_PER_POOL
+    );
 }

@@ -263,10 +263,11 @@ fn the_wait_ends_only_with_the_last_part_from_each_newest_session() {
             restore.old_sessions[B]
         };
         let range = RangeRecord {
-            range: RangeId {
+            ranges: RangeId {
                 pool: restore.old.pool(),
                 index: 1,
-            },
+            }
+            .into(),
             owner,
             frontend: Some(frontend("b")),
             closed: false,

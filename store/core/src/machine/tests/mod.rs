@@ -4,6 +4,7 @@ mod adoption;
 mod changes;
 mod configuration;
 mod conflicts;
+mod differences;
 mod formats;
 mod handover;
 mod hooks;
@@ -28,6 +29,7 @@ mod names;
 mod pool_waits;
 mod quarantine;
 mod random_ranges;
+mod range_blocks;
 mod rebalance;
 mod reconfigure;
 mod registrations;
@@ -62,7 +64,7 @@ impl Machine {
 
     /// The checks that the leader makes before it proposes a configuration.
     fn check_network(&self, wire: &v1::Network) -> Result<(), NetworkRefusal> {
-        super::accept_network(wire.clone())?;
+        super::accept_network(self.active_network().as_ref(), wire.clone())?;
         let new = self.concrete(wire);
         let renumbered = self.fit_hosts(&new)?;
         let hosts = Vec::from_iter(self.hosts_after("").cloned());

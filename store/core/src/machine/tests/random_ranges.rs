@@ -246,7 +246,7 @@ fn a_range_that_forgets_leases_is_replaced_by_a_random_one() {
         .into_iter()
         .find_map(|event| match event.event {
             StoreEvent::Range(record) if record.fresh && record.owner != Epoch::NONE => {
-                Some(record.range)
+                Some(record.ranges.first())
             }
             _ => None,
         });

@@ -198,10 +198,12 @@ impl Model {
             match event {
                 StoreEvent::Network(network) => reader.network = Some(Arc::clone(network)),
                 StoreEvent::Range(r) if r.owner == epoch && !r.closed => {
-                    reader.owned.insert(r.range);
+                    reader.owned.extend(r.ranges.iter());
                 }
                 StoreEvent::Range(r) => {
-                    reader.owned.remove(&r.range);
+                    for range in r.ranges.iter() {
+                        reader.owned.remove(&range);
+                    }
                 }
                 _ => {}
             }

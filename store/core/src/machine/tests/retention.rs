@@ -39,13 +39,19 @@ fn kept(fx: &Fixture) -> Vec<u16> {
 /// The index and `replaced` flag of each range event.
 fn ranges(applied: &Applied) -> Vec<(u64, bool)> {
     let range = |event: &StoreEvent| match event {
-        StoreEvent::Range(record) => Some((record.range.index, record.replaced)),
+        StoreEvent::Range(record) => Some(Vec::from_iter(
+            record
+                .ranges
+                .iter()
+                .map(|range| (range.index, record.replaced)),
+        )),
         _ => None,
     };
     applied
         .events
         .iter()
         .filter_map(|e| range(&e.event))
+        .flatten()
         .collect()
 }
 
@@ -63,14 +69,11 @@ fn the_oldest_free_lease_is_forgotten_and_its_range_replaced_once() {
     fx = fx.restarted();
     assert_eq!(ranges(&lease_and_release(&mut fx, a, 0x14)), []);
     assert_eq!(kept(&fx), [0x10, 0x14]);
-    assert!(
-        fx.machine
-            .owned_ranges_above(None)
-            .next()
-            .is_some_and(|range| range.replaced)
-    );
+    let (owned, records) = fx.machine.owned_ranges_above(None).next().unwrap();
+    let first = owned.first();
+    let record = records.iter().find(|r| r.ranges.first() == first);
+    assert!(record.unwrap().replaced);
 
-    let first = fx.machine.owned_ranges_above(None).next().unwrap().range;
     fx.return_ranges(a, &[first]);
     assert_eq!(fx.grant(a, 1)[0].index, 5, "fresh ranges go first");
 }

@@ -2,6 +2,7 @@
 
 use super::fixture::{AUTONOMY_SECS, Fixture, MCLT_SECS, address, bits, ending_at, network};
 use crate::machine::{Audience, ClosedUntil, Machine, PoolView};
+use leasehold_model::range_block::RangeBlock;
 use leasehold_model::session::StoreEvent;
 use leasehold_proto::lease::LeaseState;
 use leasehold_proto::types::{Epoch, PoolId, RangeId};
@@ -28,10 +29,13 @@ fn is_exhausted(events: &[(Audience, StoreEvent)], session: Epoch) -> bool {
 }
 
 fn granted(events: &[(Audience, StoreEvent)], session: Epoch) -> Vec<RangeId> {
-    let ranges = events.iter().filter_map(|(_, event)| match event {
-        StoreEvent::Range(r) if r.owner == session => Some(r.range),
-        _ => None,
-    });
+    let ranges = events
+        .iter()
+        .filter_map(|(_, event)| match event {
+            StoreEvent::Range(r) if r.owner == session => Some(r.ranges),
+            _ => None,
+        })
+        .flat_map(RangeBlock::iter);
     ranges.collect()
 }
 

@@ -2,6 +2,7 @@
 
 use super::fixture::{AUTONOMY_SECS, Fixture, MCLT_SECS, address};
 use crate::machine::{Command, Outcome, RangeStatus};
+use leasehold_model::range_block::RangeBlock;
 use leasehold_model::session::{RangeRequest, StoreEvent, UpdateRefusal};
 use leasehold_proto::lifetimes::Timing;
 use leasehold_proto::types::{LogIndex, UpdateSeq};
@@ -216,10 +217,11 @@ fn range_can_be_requested_by_index() {
             .events
             .into_iter()
             .filter_map(|event| match event.event {
-                StoreEvent::Range(range) if range.owner == epoch => Some(range.range.index),
+                StoreEvent::Range(range) if range.owner == epoch => Some(range.ranges),
                 _ => None,
-            });
-        granted.collect::<Vec<_>>()
+            })
+            .flat_map(RangeBlock::iter);
+        granted.map(|range| range.index).collect::<Vec<_>>()
     };
 
     let mut fx = Fixture::new();

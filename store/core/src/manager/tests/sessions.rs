@@ -149,7 +149,7 @@ fn newer_session_supersedes_and_notifies_the_old_one() {
     assert!(
         received
             .iter()
-            .any(|e| matches!(e, StoreEvent::Range(r) if r.range == range && r.closed))
+            .any(|e| matches!(e, StoreEvent::Range(r) if r.ranges == range.into() && r.closed))
     );
     assert!(!w.is_closed(id(1)), "its late updates are still accepted");
     let update = w.promise(3);

@@ -1,6 +1,6 @@
 //! Ordering of streamed entries, load chunks and catch-up from the history.
 
-use super::world::{World, acked_batches, entries, id};
+use super::world::{World, acked_batches, entries, id, network};
 use crate::manager::ManagerSettings;
 use leasehold_model::session::{FromStore, StoreEvent, ToStore};
 use leasehold_proto::lease::{Lease, LeaseState, UpdateKind};
@@ -129,26 +129,29 @@ fn a_load_with_many_ranges_waits_for_its_reader() {
     };
     let mut w = World::with(settings);
     let a = w.open(id(1), "fe-a");
-    for sequence in 1..=12 {
+    let mut single_addresses = network("fe-a", "fe-b");
+    single_addresses.pools[0].range_bits = Some(0);
+    w.apply_network(single_addresses);
+    for sequence in 1..=100 {
         w.request_range(id(1), a, sequence);
     }
-    let ranges = |messages: &[FromStore]| -> usize {
+    let ranges = |messages: &[FromStore]| -> u64 {
         let chunks = messages.iter().filter_map(|message| match message {
-            FromStore::Load(chunk) => Some(chunk.ranges.len()),
+            FromStore::Load(chunk) => Some(&chunk.ranges),
             _ => None,
         });
-        chunks.sum()
+        chunks.flatten().map(|record| record.ranges.count()).sum()
     };
     w.hello(id(2), "fe-b", None);
     w.commit();
-    assert_eq!(ranges(&w.take(id(2))), 8, "the first chunk");
+    assert_eq!(ranges(&w.take(id(2))), 64, "the first chunk");
     w.hub.pause(id(2), true);
     w.tick_until_idle();
     assert!(w.take(id(2)).is_empty());
     w.hub.pause(id(2), false);
     w.tick_until_idle();
     let rest = w.take(id(2));
-    assert_eq!(ranges(&rest), 4);
+    assert_eq!(ranges(&rest), 36);
     assert!(
         rest.iter()
             .any(|m| matches!(m, FromStore::Load(c) if c.done.is_some()))
@@ -232,7 +235,7 @@ fn resume_starts_from_old_configuration_and_streams_the_new_one() {
     let b = w.open(id(2), "fe-b");
     let position = w.machine.applied();
     w.disconnect(id(2));
-    w.apply_network(super::world::network("fe-a", "fe-b"));
+    w.apply_network(network("fe-a", "fe-b"));
     w.hello(id(3), "fe-b", Some((b, position)));
     assert_eq!(w.welcome(id(3)).network.unwrap().version, 1);
     let entries = entries(&w.take(id(3)));

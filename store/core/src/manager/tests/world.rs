@@ -407,7 +407,7 @@ impl World {
         self.commit();
         let events = events(&self.take(id));
         let granted = events.iter().find_map(|e| match e {
-            StoreEvent::Range(r) if r.owner == epoch => Some(r.range),
+            StoreEvent::Range(r) if r.owner == epoch => Some(r.ranges.first()),
             _ => None,
         });
         granted.expect("a range")

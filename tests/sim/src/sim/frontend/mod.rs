@@ -26,7 +26,8 @@ use leasehold_frontend_core::engine::{
 };
 use leasehold_model::network::Network;
 use leasehold_model::session::{
-    FromStore, HostProof, InterfaceHealth, RefusalReason, SessionBatch, StoreEvent, ToStore,
+    FromStore, HostProof, InterfaceHealth, RefusalReason, SessionBatch, StoreEvent, StreamDecoder,
+    ToStore,
 };
 use leasehold_proto::time::{ClusterTime, LocalTime};
 use leasehold_proto::types::{Epoch, FrontendId, UpdateSeq};
@@ -78,6 +79,7 @@ pub(super) struct Front {
     pub(super) up: bool,
     pub(super) engine: Engine,
     pub(super) connection: Option<u64>,
+    decoder: StreamDecoder,
     /// The store's `history` when the connection was opened.
     pub(super) connection_history: usize,
     /// The entry that applied its last answered batch; index 0 if its session has none.
@@ -140,6 +142,7 @@ impl Front {
             generation: 0,
             up: false,
             connection: None,
+            decoder: StreamDecoder::default(),
             connection_history: 0,
             answered: Position::default(),
             leader_hint: None,
@@ -376,8 +379,8 @@ impl World {
 
     fn front_receive(&mut self, slot: usize, now: LocalTime, bytes: &[u8]) {
         let message = v1::StoreMessage::decode(bytes).map_err(|e| e.to_string());
-        let message = match message.and_then(|m| FromStore::try_from(&m).map_err(|e| e.to_string()))
-        {
+        let decoder = &mut self.fronts[slot].decoder;
+        let message = match message.and_then(|m| decoder.decode(&m).map_err(|e| e.to_string())) {
             Ok(message) => message,
             Err(error) => {
                 self.fail(format!(

@@ -153,10 +153,11 @@ fn loaded(wire: v1::Network, freed: &[(&str, u8, u64)]) -> Fixture {
         Arc::new(lease)
     });
     let range = RangeRecord {
-        range: RangeId {
+        ranges: RangeId {
             pool: ADDRESSES,
             index: 0,
-        },
+        }
+        .into(),
         owner: Epoch(super::fixture::EPOCH),
         frontend: Some(super::fixture::frontend("fe-a")),
         closed: false,

@@ -426,10 +426,11 @@ fn new_session_requests_a_clients_host_while_it_loads() {
         }));
         fx.commit();
         fx.event(StoreEvent::Range(RangeRecord {
-            range: RangeId {
+            ranges: RangeId {
                 pool: ADDRESSES,
                 index: 0,
-            },
+            }
+            .into(),
             owner: Epoch(EPOCH + 1),
             frontend: Some(frontend("fe-a")),
             closed: false,

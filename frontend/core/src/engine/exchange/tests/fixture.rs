@@ -354,7 +354,7 @@ impl Fixture {
             index: range_index,
         };
         self.event(StoreEvent::Range(RangeRecord {
-            range,
+            ranges: range.into(),
             owner: epoch,
             frontend: owner,
             closed,
@@ -371,7 +371,7 @@ impl Fixture {
     /// Grants a range that may have leases, and lets the engine scan it.
     pub(super) fn grant_used(&mut self, pool: PoolId, index: u64) {
         self.event(StoreEvent::Range(RangeRecord {
-            range: RangeId { pool, index },
+            ranges: RangeId { pool, index }.into(),
             owner: Epoch(EPOCH),
             frontend: Some(self.me.clone()),
             closed: false,

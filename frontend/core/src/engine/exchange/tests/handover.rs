@@ -180,10 +180,11 @@ fn new_client_is_not_refused_during_a_handover() {
     );
 
     let record = RangeRecord {
-        range: RangeId {
+        ranges: RangeId {
             pool: ADDRESSES,
             index: 14,
-        },
+        }
+        .into(),
         owner: Epoch(EPOCH + 1),
         frontend: Some(frontend("fe-a")),
         closed: false,

@@ -42,10 +42,11 @@ fn message_from(kind: u8, n: u8) -> Msg {
 
 fn grant(fx: &mut Fixture, pool: PoolId, range_index: u64) -> Vec<Response> {
     fx.event(StoreEvent::Range(RangeRecord {
-        range: RangeId {
+        ranges: RangeId {
             pool,
             index: range_index,
-        },
+        }
+        .into(),
         owner: Epoch(super::fixture::EPOCH),
         frontend: Some(super::fixture::frontend("fe-a")),
         closed: false,

@@ -565,10 +565,11 @@ fn new_session_resends_in_flight_registrations() {
     );
     fx.load_done();
     fx.event(StoreEvent::Range(RangeRecord {
-        range: RangeId {
+        ranges: RangeId {
             pool: ADDRESSES,
             index: 0,
-        },
+        }
+        .into(),
         owner: Epoch(EPOCH + 1),
         frontend: Some(frontend("fe-a")),
         closed: false,

@@ -22,6 +22,7 @@ pub(super) use special_addresses::SpecialAddresses;
 use super::api::Owner;
 use demand::Urgency;
 use leasehold_model::pool::Pool;
+use leasehold_model::range_block::RangeBlock;
 use leasehold_model::range_map::{self, RangeMap};
 use leasehold_model::session::{RangeRecord, RangeRequest, SessionBatch};
 use leasehold_proto::time::{ClusterTime, LocalTime};
@@ -211,67 +212,86 @@ impl Ranges {
         }
     }
 
-    /// Applies the store's record of a range. Returns whether the range is new to this session.
+    /// Applies the store's record of some ranges. Returns those that are new to this session.
     pub(super) fn apply(
         &mut self,
         now: LocalTime,
         record: &RangeRecord,
         me: Epoch,
         loaded: bool,
-    ) -> bool {
-        let before = self.infos.get(&record.range);
-        // A pending return stays pending. A load may show the state from before the store applied it, and so may a
-        // withdrawn declaration (R4).
-        let returning = before
-            .filter(|b| b.owner == record.owner)
-            .and_then(|b| b.returning);
-        let is_own_return = before.is_some_and(RangeInfo::is_returning);
-        let info = RangeInfo {
-            owner: record.owner,
-            frontend: record.frontend.clone(),
-            closed: record.closed,
-            replaced: record.replaced,
-            returning,
-            unconfirmed: false,
-        };
-        let mine = info.is_owned_by(me);
-
-        if info.owner.is_none() && !info.closed {
-            self.infos.remove(&record.range);
-        } else {
-            self.infos.insert(record.range, info);
-        }
-
-        self.to_check.get_mut().insert(record.range.pool);
+    ) -> Vec<RangeId> {
+        let pool = record.ranges.pool();
+        self.to_check.get_mut().insert(pool);
         self.next_return_check = LocalTime::ZERO;
         if loaded {
-            self.outdated.insert(record.range.pool);
+            self.outdated.insert(pool);
         }
 
-        let Some(pool) = self.pools.get_mut(&record.range.pool) else {
-            return false;
-        };
-        if !mine {
-            pool.remove(record.range.index);
+        let parts = self.infos.parts(record.ranges);
+        let parts = Vec::from_iter(parts.map(|(ranges, before)| (ranges, before.cloned())));
 
-            // Another session's range has become free, so a request may succeed now.
-            if record.owner.is_none() && !is_own_return {
-                pool.demand.resume();
+        let mut new = Vec::new();
+        for (ranges, before) in parts {
+            let info = RangeInfo::new(record, before.as_ref());
+            if info.is_owned_by(me) {
+                new.extend(self.add_own(now, ranges, record, loaded));
+            } else {
+                let is_own_return = before.is_some_and(|before| before.is_returning());
+                self.remove_own(ranges, record.owner.is_none() && !is_own_return);
             }
-            return false;
-        }
 
-        let new = pool.add(record.range.index, record.fresh, loaded);
-        pool.suspend(record.range.index, false);
-        if record.replaced {
-            pool.mark_replaced(record.range.index);
-        }
-
-        if new {
-            pool.demand.on_grant(now);
-            self.to_scan.insert(record.range.pool);
+            if info.owner.is_none() && !info.closed {
+                self.infos.remove(ranges);
+            } else {
+                self.infos.insert(ranges, info);
+            }
         }
         new
+    }
+
+    /// Starts assigning from ranges. Returns those that the pool did not have.
+    fn add_own(
+        &mut self,
+        now: LocalTime,
+        ranges: RangeBlock,
+        record: &RangeRecord,
+        loaded: bool,
+    ) -> Vec<RangeId> {
+        let Some(pool) = self.pools.get_mut(&ranges.pool()) else {
+            return Vec::new();
+        };
+
+        let mut new = Vec::new();
+        for range in ranges.iter() {
+            if pool.add(range.index, record.fresh, loaded) {
+                new.push(range);
+            } else {
+                pool.suspend(range.index, false);
+            }
+            if record.replaced {
+                pool.mark_replaced(range.index);
+            }
+        }
+
+        if !new.is_empty() {
+            pool.demand.on_grant(now);
+            self.to_scan.insert(ranges.pool());
+        }
+        new
+    }
+
+    /// Stops assigning from ranges. If another session `has_freed` them, a request may succeed now.
+    fn remove_own(&mut self, ranges: RangeBlock, has_freed: bool) {
+        let Some(pool) = self.pools.get_mut(&ranges.pool()) else {
+            return;
+        };
+
+        for range in ranges.iter() {
+            pool.remove(range.index);
+        }
+        if has_freed {
+            pool.demand.resume();
+        }
     }
 
     /// Suspends each range until the load confirms it (R1), because ownership may have changed since the stream
@@ -296,7 +316,7 @@ impl Ranges {
             .map(|(range, _)| range)
             .collect();
         for range in stale {
-            self.infos.remove(&range);
+            self.infos.remove(range);
             if let Some(pool) = self.pools.get_mut(&range.pool) {
                 pool.remove(range.index);
             }
@@ -431,13 +451,13 @@ impl Ranges {
         true
     }
 
-    /// The ranges that other sessions own, and those that are closed.
+    /// The ranges that other sessions own, and those that are closed, each in a record of its own.
     pub(super) fn owned_by_others(&self, me: Epoch) -> Vec<RangeRecord> {
         let owned = self.infos.matching(range_map::ALL, |info| {
             info.closed || ![me, Epoch::NONE].contains(&info.owner)
         });
         let record = |(range, info): (RangeId, &RangeInfo)| RangeRecord {
-            range,
+            ranges: range.into(),
             owner: info.owner,
             frontend: info.frontend.clone(),
             closed: info.closed,
@@ -510,6 +530,20 @@ impl Ranges {
 }
 
 impl RangeInfo {
+    fn new(record: &RangeRecord, before: Option<&Self>) -> Self {
+        // A pending return stays pending. A load may show the state from before the store applied it, and so may a
+        // withdrawn declaration (R4).
+        let same_owner = before.filter(|before| before.owner == record.owner);
+        Self {
+            owner: record.owner,
+            frontend: record.frontend.clone(),
+            closed: record.closed,
+            replaced: record.replaced,
+            returning: same_owner.and_then(|before| before.returning),
+            unconfirmed: false,
+        }
+    }
+
     fn is_owned_by(&self, session: Epoch) -> bool {
         !session.is_none() && self.owner == session && !self.closed && !self.is_returning()
     }

@@ -25,7 +25,7 @@ impl Positions {
 
     pub(super) fn remove(&mut self, index: u64) -> Option<usize> {
         let position = self.get(index)?;
-        self.differences.remove(&key(index));
+        self.differences.remove(key(index));
         Some(position)
     }
 

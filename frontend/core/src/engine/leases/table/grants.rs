@@ -16,20 +16,20 @@ impl LeaseTable {
         &mut self,
         session: &Session,
         now: LocalTime,
-        range: &RangeRecord,
+        record: &RangeRecord,
         notifications: &mut Vec<Notification>,
     ) {
-        if self
+        let new = self
             .ranges
-            .apply(now, range, session.epoch(), session.is_loaded())
-        {
-            self.mark_registered_slots(range.range);
+            .apply(now, record, session.epoch(), session.is_loaded());
+        for range in &new {
+            self.mark_registered_slots(*range);
+        }
 
-            // One entry may grant dozens of ranges. Notify once, so that waiting messages are rechecked only once.
-            let granted = Notification::RangeGranted(range.range.pool);
-            if notifications.last() != Some(&granted) {
-                notifications.push(granted);
-            }
+        // One entry may grant several blocks. Notify once, so that waiting messages are rechecked only once.
+        let granted = Notification::RangeGranted(record.ranges.pool());
+        if !new.is_empty() && notifications.last() != Some(&granted) {
+            notifications.push(granted);
         }
     }
 

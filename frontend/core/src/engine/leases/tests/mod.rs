@@ -368,10 +368,11 @@ impl Fixture {
         };
         let frontend = name.map(|n| FrontendId::new(n).unwrap());
         RangeRecord {
-            range: RangeId {
+            ranges: RangeId {
                 pool,
                 index: range_index,
-            },
+            }
+            .into(),
             owner,
             frontend,
             closed: false,

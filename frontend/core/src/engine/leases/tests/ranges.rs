@@ -244,7 +244,7 @@ fn reserve_does_not_grow_while_over_an_eighth_is_closed() {
         let range = RangeId { pool: POOL, index };
         let frontend = Some(FrontendId::new("fe-b").unwrap());
         let closed = RangeRecord {
-            range,
+            ranges: range.into(),
             owner: Epoch(3),
             frontend,
             closed: true,
@@ -278,7 +278,7 @@ fn reserve_is_returned_as_store_runs_out() {
             index: range_index,
         };
         let granted = RangeRecord {
-            range,
+            ranges: range.into(),
             owner: Epoch(3),
             frontend: frontend.clone(),
             closed: false,

@@ -9,7 +9,7 @@ use crate::machine::format::Format;
 use crate::machine::outcome::{Applied, Audience, Outcome};
 use leasehold_model::host::{Host, HostEvent, HostKey};
 use leasehold_model::lookup::is_for_same_device;
-use leasehold_model::network::{Network, NetworkError};
+use leasehold_model::network::{Link, Network, NetworkError};
 use leasehold_model::session::StoreEvent;
 use leasehold_proto::v1::{self, HostChange, HostRefusal, HostResult};
 use prost::Message;
@@ -330,10 +330,11 @@ pub(super) fn withdraw(
 
 /// Updates reservations to match a newly applied network file. All old reservations end before new ones start,
 /// because an address may move from one host to another.
-pub(crate) fn follow_network(
+pub(crate) fn follow_network<'n>(
     writer: &mut HostWriter<'_>,
     old: Option<&Network>,
     new: &Network,
+    changed_links: impl Iterator<Item = &'n Link>,
     renumbered: Renumbered,
     out: &mut Applied,
 ) {
@@ -363,18 +364,18 @@ pub(crate) fn follow_network(
         writer.reserve_for(host, out);
     }
 
-    follow_identify_by(writer, old, new, out);
+    follow_identify_by(writer, old, changed_links, out);
 }
 
 /// Updates the reservations of the store's hosts on links whose `identify_by` has changed.
-fn follow_identify_by(
+fn follow_identify_by<'n>(
     writer: &mut HostWriter<'_>,
     old: Option<&Network>,
-    new: &Network,
+    links: impl Iterator<Item = &'n Link>,
     out: &mut Applied,
 ) {
     let mut reidentified = BTreeSet::new();
-    for link in &new.links {
+    for link in links {
         if old
             .and_then(|old| old.link_named(&link.name))
             .is_some_and(|old| old.identify_by != link.identify_by)

@@ -6,7 +6,7 @@
 use super::successors::{ActivePools, active_pools, migrate_lease, successor_of};
 use crate::machine::outcome::Applied;
 use crate::machine::rules::leases::reclaim::Reclaimer;
-use crate::machine::rules::ranges::ownership::{Reported, free_range};
+use crate::machine::rules::ranges::ownership::{Reported, free_ranges, within_budget};
 use crate::machine::tables::{Cluster, PoolTable, RangeTable, SessionTable};
 use leasehold_proto::lease::LeaseState;
 use leasehold_proto::types::{Epoch, LogIndex, PoolId, Prefix, RangeId};
@@ -103,7 +103,7 @@ fn settle_pool(
             return;
         }
         if reclaimer.leases.of_pool(id).all() == 0 {
-            drop_range_records(reclaimer.ranges, id, budget);
+            drop_range_records(reclaimer, id, budget);
             forget_pool_if_empty(reclaimer, id);
         } else if state.sweep_from.is_none() {
             reclaimer.pools.dormant.insert(id);
@@ -136,14 +136,9 @@ fn release_acked_ranges(
         .collect();
 
     for epoch in acked {
-        let ranges: Vec<RangeId> = reclaimer
-            .ranges
-            .owned_from(epoch, Some(from))
-            .take(*budget)
-            .collect();
-        *budget -= ranges.len();
-        for range in ranges {
-            free_range(reclaimer.pools, reclaimer.ranges, range, Reported::All, out);
+        let owned = reclaimer.ranges.blocks_of(epoch, Some(from));
+        for block in within_budget(reclaimer.cluster.format, owned, budget) {
+            free_ranges(reclaimer.pools, reclaimer.ranges, block, Reported::All, out);
         }
     }
 }
@@ -205,18 +200,10 @@ fn sweep(
     reclaimer.pools.continue_sweep(id, next);
 }
 
-fn drop_range_records(ranges: &mut RangeTable, id: PoolId, budget: &mut usize) {
-    let of_pool = ranges.of_pool(id);
-    let indexes: Vec<u64> = of_pool
-        .free
-        .iter()
-        .chain(&of_pool.skipped)
-        .copied()
-        .take(*budget)
-        .collect();
-    *budget -= indexes.len();
-    for index in indexes {
-        ranges.forget(RangeId { pool: id, index });
+fn drop_range_records(reclaimer: &mut Reclaimer<'_>, id: PoolId, budget: &mut usize) {
+    let unowned = reclaimer.ranges.unowned_blocks(id);
+    for block in within_budget(reclaimer.cluster.format, unowned, budget) {
+        reclaimer.ranges.forget(block);
     }
 }
 
@@ -257,10 +244,8 @@ fn shrink_extent(
 
     let skipped = reclaimer
         .ranges
-        .of_pool(id)
-        .skipped
-        .range(last.saturating_add(1)..);
-    let indexes: Vec<u64> = skipped.rev().copied().take(*budget).collect();
+        .skipped_in(id, last.saturating_add(1)..=u64::MAX);
+    let indexes: Vec<u64> = skipped.rev().take(*budget).collect();
     *budget -= indexes.len();
 
     let Some(state) = reclaimer.pools.get_mut(id) else {
@@ -292,10 +277,9 @@ fn shrink_extent(
 fn has_random_range_past(cluster: &Cluster, ranges: &RangeTable, id: PoolId, last: u64) -> bool {
     cluster.format.has_random_ranges()
         && ranges
-            .of_pool(id)
-            .skipped
-            .last()
-            .is_some_and(|index| *index > last)
+            .skipped_in(id, 0..=u64::MAX)
+            .next_back()
+            .is_some_and(|index| index > last)
 }
 
 /// Deletes a retired pool without leases, once its range records are gone.

@@ -8,22 +8,30 @@
 //! expanded first (`rebalance`), so frontends see only concrete configurations. The proposer fills in defaults, so
 //! that a log entry means the same to every release.
 
+use super::plan::Unchanged;
 use super::reshape::{is_unchanged, reshape, retire, same_generation};
 use super::successors::prepare_successors;
 use crate::machine::outcome::{Applied, NetworkRefusal, invalid};
 use crate::machine::rules::ranges::granted_before::refresh_former_grants;
 use crate::machine::tables::{Cluster, LeaseTable, PoolState, PoolTable, RangeTable, SessionTable};
-use leasehold_model::network::{Network, ServerIds};
+use leasehold_model::network::{Network, Relationship, ServerIds};
 use leasehold_proto::types::{Duid, FrontendId, LinkId, PoolId, RelationshipId};
+use leasehold_proto::v1;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Whether a configuration changes timer deadlines. An earlier deadline needs a new timer; a later one is noticed
 /// when the old timer fires.
-pub(crate) fn changes_deadlines(pools: &PoolTable, new: &Network) -> bool {
+pub(crate) fn changes_deadlines(pools: &PoolTable, new: &Network, unchanged: &Unchanged) -> bool {
     let quarantine_before = |id| pools.get(&id).map(|state| state.pool.decline_quarantine);
-    new.pools
-        .iter()
-        .any(|p| quarantine_before(p.id).is_some_and(|before| before != p.decline_quarantine))
+    new.pools.iter().enumerate().any(|(at, p)| {
+        !unchanged.has_pool(at)
+            && quarantine_before(p.id).is_some_and(|before| before != p.decline_quarantine)
+    })
+}
+
+/// Whether the pool at a position keeps both its id and its stored state.
+fn stays(pools: &PoolTable, network: &Network, unchanged: &Unchanged, position: usize) -> bool {
+    unchanged.has_pool(position) && !pools.unsettled.contains(&network.pools[position].id)
 }
 
 /// Assigns the ids and server DUIDs of the links and relationships of a concrete configuration.
@@ -32,21 +40,29 @@ pub(crate) fn number_links_and_relationships(
     sessions: &SessionTable,
     pools: &PoolTable,
     network: Network,
+    unchanged: &Unchanged,
 ) -> Result<Network, NetworkRefusal> {
-    let links = link_ids(cluster, pools, &network);
+    let links = link_ids(cluster, pools, &network, unchanged);
     let servers = server_ids(cluster, sessions, &network);
     network
         .with_link_and_server_ids(&links, &servers)
         .map_err(invalid)
 }
 
-fn link_ids(cluster: &mut Cluster, pools: &PoolTable, network: &Network) -> Vec<LinkId> {
+fn link_ids(
+    cluster: &mut Cluster,
+    pools: &PoolTable,
+    network: &Network,
+    unchanged: &Unchanged,
+) -> Vec<LinkId> {
     let old = cluster.network.clone();
     let former_links = former_links(cluster, pools);
 
     let mut ids = Vec::with_capacity(network.links.len());
-    for link in &network.links {
-        let id = if let Some(current) = old.as_ref().and_then(|old| old.link_named(&link.name)) {
+    for (at, link) in network.links.iter().enumerate() {
+        let id = if unchanged.has_link(at) {
+            link.id
+        } else if let Some(current) = old.as_ref().and_then(|old| old.link_named(&link.name)) {
             current.id
         } else if let Some(former) = former_links.get(link.name.as_str()) {
             LinkId(*former)
@@ -85,7 +101,7 @@ fn server_ids(cluster: &mut Cluster, sessions: &SessionTable, network: &Network)
                 .is_none_or(|owner| *owner == name)
         });
 
-        let mut server = match current_relationship(old.as_deref(), name).or(former) {
+        let server = match current_relationship(old.as_deref(), name).or(former) {
             Some(kept) => kept,
             None => {
                 let id = cluster.new_id();
@@ -95,12 +111,30 @@ fn server_ids(cluster: &mut Cluster, sessions: &SessionTable, network: &Network)
                 }
             }
         };
-        if !written.server_duid.is_empty() {
-            server.duid = relationship.server_duid.clone();
-        }
-        servers.push(server);
+        servers.push(with_written_duid(server, relationship, written));
     }
     servers
+}
+
+/// What [`server_ids`] assigns to a relationship, if the active configuration has it.
+pub(super) fn kept_server(
+    active: &Network,
+    relationship: &Relationship,
+    written: &v1::Relationship,
+) -> Option<ServerIds> {
+    let current = current_relationship(Some(active), &relationship.name)?;
+    Some(with_written_duid(current, relationship, written))
+}
+
+fn with_written_duid(
+    mut server: ServerIds,
+    relationship: &Relationship,
+    written: &v1::Relationship,
+) -> ServerIds {
+    if !written.server_duid.is_empty() {
+        server.duid = relationship.server_duid.clone();
+    }
+    server
 }
 
 /// Assigns pool ids. Links and relationships must have theirs, because they distinguish pool generations.
@@ -110,22 +144,17 @@ pub(crate) fn number_pools(
     ranges: &RangeTable,
     leases: &LeaseTable,
     numbered: Network,
+    unchanged: &Unchanged,
 ) -> Result<Network, NetworkRefusal> {
-    let mut by_first: BTreeMap<u128, Vec<&PoolState>> = BTreeMap::new();
-    for state in pools.values() {
-        by_first
-            .entry(state.pool.geometry.first_bits())
-            .or_default()
-            .push(state);
-    }
-
     let is_by_addresses = cluster.format.identifies_pools_by_addresses();
     let mut kept: Vec<Option<u32>> = Vec::with_capacity(numbered.pools.len());
-    for pool in &numbered.pools {
-        let at_first = by_first
-            .get(&pool.geometry.first_bits())
-            .map_or(&[][..], Vec::as_slice);
-        let same = at_first.iter().filter(|old| {
+    for (at, pool) in numbered.pools.iter().enumerate() {
+        if stays(pools, &numbered, unchanged, at) {
+            kept.push(Some(pool.id.0));
+            continue;
+        }
+
+        let same = pools.starting_at(pool.geometry.first_bits()).filter(|old| {
             let may_match =
                 old.pool.name == pool.name || (is_by_addresses && old.retired.is_none());
             may_match && same_generation(cluster, pools, ranges, leases, old, pool)
@@ -147,7 +176,7 @@ pub(crate) fn number_pools(
 fn former_links<'p>(cluster: &Cluster, pools: &'p PoolTable) -> BTreeMap<&'p str, u32> {
     let mut ids = BTreeMap::new();
     if cluster.format.has_stable_ids() {
-        for state in pools.values().filter(|state| state.retired.is_some()) {
+        for state in pools.unsettled().filter(|state| state.retired.is_some()) {
             let id = ids.entry(state.wire.link.as_str()).or_default();
             *id = state.pool.link.0.max(*id);
         }
@@ -273,22 +302,29 @@ pub(crate) fn update_pools(
     pools: &mut PoolTable,
     ranges: &mut RangeTable,
     leases: &mut LeaseTable,
-    network: &Network,
+    (network, unchanged): (&Network, &Unchanged),
     out: &mut Applied,
 ) {
     refresh_former_grants(pools, ranges);
 
-    let configured: BTreeSet<PoolId> = network.pools.iter().map(|p| p.id).collect();
     let removed: Vec<PoolId> = pools
-        .values()
-        .filter(|p| p.retired.is_none() && !configured.contains(&p.pool.id))
-        .map(|p| p.pool.id)
+        .iter()
+        .filter(|(id, state)| state.retired.is_none() && network.pool(**id).is_none())
+        .map(|(id, _)| *id)
         .collect();
     for id in removed {
         retire(cluster, pools, ranges, leases, id, out);
     }
 
-    for (pool, wire) in network.pools.iter().zip(&network.to_wire().pools) {
+    for (at, (pool, wire)) in network
+        .pools
+        .iter()
+        .zip(&network.to_wire().pools)
+        .enumerate()
+    {
+        if stays(pools, network, unchanged, at) {
+            continue;
+        }
         match pools.get(&pool.id) {
             Some(state) if is_unchanged(cluster, state, pool, wire) => continue,
             Some(_) => {}

@@ -13,6 +13,7 @@ pub(crate) mod cleanup;
 pub(crate) mod consequences;
 pub(crate) mod install;
 pub(crate) mod margins;
+pub(crate) mod plan;
 pub(crate) mod rebalance;
 pub(crate) mod reshape;
 pub(crate) mod successors;

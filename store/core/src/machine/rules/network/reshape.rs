@@ -17,7 +17,7 @@ use crate::machine::outcome::Applied;
 use crate::machine::rules::ranges::granted_before::{record_former_grants, was_granted_before};
 use crate::machine::rules::ranges::selection::held_by_others;
 use crate::machine::tables::{
-    Cluster, LeaseTable, PoolState, PoolTable, PromiseLimits, RangeTable, SessionTable,
+    Cluster, LeaseTable, PoolState, PoolTable, PromiseLimits, RangeTable, RangeUse, SessionTable,
     max_lifetime,
 };
 use leasehold_model::pool::{Geometry, Pool};
@@ -77,7 +77,7 @@ fn revive(pools: &mut PoolTable, ranges: &mut RangeTable, leases: &mut LeaseTabl
     state.retired = None;
     state.sweep_from = None;
     leases.count_past_end(state);
-    for index in ranges.of_pool(id).free.clone() {
+    for index in Vec::from_iter(ranges.free_in(id, 0..=u64::MAX)) {
         ranges.skip(RangeId { pool: id, index });
     }
 }
@@ -98,12 +98,13 @@ fn clipped_range_can_grow(
     };
 
     let index = grown.range_index_of(end);
-    let skipped = &ranges.of_pool(old.pool.id).skipped;
-    let is_recorded = ranges.contains_key(&RangeId {
+    let range = RangeId {
         pool: old.pool.id,
         index,
-    });
-    let checked_on_grant = !is_recorded || skipped.contains(&index);
+    };
+    let checked_on_grant = ranges
+        .get(&range)
+        .is_none_or(|state| state.used == RangeUse::Skipped);
     let Some((_, to)) = grown
         .slots_of(index)
         .filter(|(_, to)| *to >= from && !checked_on_grant)
@@ -287,11 +288,7 @@ fn distrust_grown_ranges(
 /// being granted.
 fn skip_truncated_ranges(pools: &PoolTable, ranges: &mut RangeTable, id: PoolId) {
     let Some(state) = pools.get(&id) else { return };
-    let free = ranges
-        .of_pool(id)
-        .free
-        .range(state.last_offered_index()..)
-        .copied();
+    let free = ranges.free_in(id, state.last_offered_index()..=u64::MAX);
     let truncated: Vec<u64> = free
         .filter(|index| state.reaches_past_offer(*index))
         .collect();

@@ -87,9 +87,15 @@ pub(crate) fn prepare_successors(
     pools: &mut PoolTable,
 ) {
     pools.dormant.clear();
-    let active = active_pools(cluster, pools);
-    let losing: Vec<PoolId> = pools.unsettled.iter().copied().collect();
+    let losing = pools
+        .unsettled()
+        .filter(|state| state.retired.or(state.truncated).is_some());
+    let losing: Vec<PoolId> = losing.map(|state| state.pool.id).collect();
+    if losing.is_empty() {
+        return;
+    }
 
+    let active = active_pools(cluster, pools);
     for id in losing {
         let Some(state) = pools.get(&id) else {
             continue;

@@ -3,9 +3,11 @@
 //!
 //! Automatic changes (`rebalance`) also increment the version, but are not retained.
 
+use crate::machine::format::Format;
 use crate::machine::outcome::{NetworkRefusal, Outcome};
 use crate::machine::tables::{Cluster, RowKey};
-use leasehold_model::network::{Network, fill_implicit_defaults};
+use bytes::Bytes;
+use leasehold_model::network::{Network, ServerIds};
 use leasehold_proto::v1;
 use prost::Message;
 use std::collections::BTreeMap;
@@ -22,13 +24,9 @@ pub const SOURCE_BYTES_MAX: usize = 4 << 20;
 /// Sources have a separate limit, so that comments never shorten the rollback history.
 const ALL_SOURCES_BYTES_MAX: usize = 16 << 20;
 
-/// Stores the configuration as written, if its pools or relationships differ from the active one's.
-pub(crate) fn save_written(cluster: &mut Cluster, wire: &v1::Network) {
-    let active_pools = cluster
-        .network
-        .as_ref()
-        .map_or(0, |network| network.pools.len());
-    let written = (wire.auto.is_some() || wire.pools.len() != active_pools).then(|| {
+/// Stores the configuration as written if it has `[auto]`. Otherwise it equals the active one, and `wire` is `None`.
+pub(crate) fn save_written(cluster: &mut Cluster, wire: Option<&v1::Network>) {
+    let written = wire.map(|wire| {
         let mut written = wire.clone();
         clear_ids(&mut written);
         written.version = 0;
@@ -55,8 +53,11 @@ pub(crate) fn unexpanded(written: &v1::Network) -> Option<v1::Unexpanded> {
 
 /// The active configuration. It can be read without the state machine's lock.
 pub struct ActiveNetwork {
-    concrete: Arc<Network>,
+    pub(super) concrete: Arc<Network>,
     written: Option<Arc<v1::Network>>,
+    /// The highest id that was assigned to a link, pool or relationship.
+    pub(super) last_id: u32,
+    pub(super) format: Format,
 }
 
 impl ActiveNetwork {
@@ -64,7 +65,19 @@ impl ActiveNetwork {
         Some(Self {
             concrete: cluster.network.clone()?,
             written: cluster.written.clone(),
+            last_id: cluster.next_id,
+            format: cluster.format,
         })
+    }
+
+    #[must_use]
+    pub fn version(&self) -> u64 {
+        self.concrete.version
+    }
+
+    /// The configuration as written. It may have ids.
+    pub(super) fn written(&self) -> &v1::Network {
+        self.written.as_deref().unwrap_or(self.concrete.to_wire())
     }
 
     /// The configuration as written, with the ids and server DUIDs that the store assigned.
@@ -129,38 +142,38 @@ pub(crate) fn clear_ids(wire: &mut v1::Network) {
     }
 }
 
-/// Like [`save_version`], for a configuration that did not come from an operator.
-pub(crate) fn save_active_version(cluster: &mut Cluster, about: v1::VersionNote) {
-    if let Some(active) = ActiveNetwork::of(cluster) {
-        save_version(cluster, &mut active.to_written(), about);
+/// A configuration as written, in the form in which the history of versions keeps it. `servers` are those of its
+/// relationships.
+pub(super) fn encode_version(
+    mut written: v1::Network,
+    version: u64,
+    servers: &[ServerIds],
+) -> Bytes {
+    written.version = version;
+    clear_ids(&mut written);
+    for (relationship, server) in written.relationships.iter_mut().zip(servers) {
+        relationship.server_duid = server.duid.as_bytes().to_vec();
     }
+    written.encode_to_vec().into()
 }
 
-/// Saves the configuration just applied, dropping the oldest versions beyond the limits. `network` is that one as
-/// written, and is given its version and server DUIDs.
-pub(crate) fn save_version(
-    cluster: &mut Cluster,
-    network: &mut v1::Network,
-    about: v1::VersionNote,
-) {
-    if !cluster.format.keeps_versions() {
-        return;
-    }
-    let Some(active) = &cluster.network else {
+/// Saves the active configuration, dropping the oldest versions beyond the limits. `encoded` saves the time for
+/// [`encode_version`].
+pub(crate) fn save_version(cluster: &mut Cluster, encoded: Option<Bytes>, about: v1::VersionNote) {
+    let Some(active) = ActiveNetwork::of(cluster).filter(|_| cluster.format.keeps_versions())
+    else {
         return;
     };
 
-    network.version = active.version;
-    copy_server_ids(active.to_wire(), network);
-    clear_ids(network);
+    let version = active.version();
     let row = v1::VersionRow {
         about: Some(about),
-        network: network.encode_to_vec(),
+        network: encoded.unwrap_or_else(|| encode_version(active.to_written(), version, &[])),
         source: None,
     };
-    cluster.versions.insert(network.version, row);
+    cluster.versions.insert(version, Arc::new(row));
 
-    let len = |row: &v1::VersionRow| row.encoded_len() - source_len(row);
+    let len = |row: &Arc<v1::VersionRow>| row.encoded_len() - source_len(row);
     let mut bytes: usize = cluster.versions.values().map(len).sum();
     while cluster.versions.len() > VERSIONS_MAX || (bytes > BYTES_MAX && cluster.versions.len() > 1)
     {
@@ -178,7 +191,7 @@ fn source_len(row: &v1::VersionRow) -> usize {
 /// Replaces a version's source, dropping the oldest sources beyond the limit.
 pub(crate) fn save_source(cluster: &mut Cluster, source: &v1::NetworkSource) -> Outcome {
     if let Some(row) = cluster.versions.get_mut(&source.version) {
-        row.source = Some(source.clone());
+        Arc::make_mut(row).source = Some(source.clone());
     }
 
     let sizes: Vec<_> = cluster
@@ -192,7 +205,7 @@ pub(crate) fn save_source(cluster: &mut Cluster, source: &v1::NetworkSource) -> 
         if bytes > ALL_SOURCES_BYTES_MAX
             && let Some(row) = cluster.versions.get_mut(&number)
         {
-            row.source = None;
+            Arc::make_mut(row).source = None;
         }
     }
     Outcome::SourceSaved
@@ -201,44 +214,17 @@ pub(crate) fn save_source(cluster: &mut Cluster, source: &v1::NetworkSource) -> 
 /// Marks a version as one from a file.
 pub(crate) fn adopt(cluster: &mut Cluster, version: u64) -> Outcome {
     if let Some(row) = cluster.versions.get_mut(&version) {
-        let about = row.about.get_or_insert_default();
+        let about = Arc::make_mut(row).about.get_or_insert_default();
         about.set_origin(v1::VersionOrigin::File);
     }
     Outcome::VersionAdopted
-}
-
-/// Whether applying a completed configuration would leave the active one as it is. `active` is that one as written.
-#[must_use]
-pub fn is_same_network(active: v1::Network, new: &v1::Network) -> bool {
-    let active = canonical(active);
-    let mut new = canonical(new.clone());
-
-    // An empty DUID means that the relationship keeps the one it has.
-    for (new, active) in new.relationships.iter_mut().zip(&active.relationships) {
-        if new.server_duid.is_empty() {
-            new.server_duid.clone_from(&active.server_duid);
-        }
-    }
-    new == active
-}
-
-/// Removes differences that have no effect.
-fn canonical(mut wire: v1::Network) -> v1::Network {
-    clear_ids(&mut wire);
-    fill_implicit_defaults(&mut wire);
-    wire.version = 0;
-    wire.relationships.sort_by(|a, b| a.name.cmp(&b.name));
-    wire.hosts.sort_by(|a, b| a.name.cmp(&b.name));
-    wire.zones.sort_by(|a, b| a.name.cmp(&b.name));
-    wire.definitions.sort_by(|a, b| a.name.cmp(&b.name));
-    wire
 }
 
 /// Saves the current configuration, without an author, if an older format retained none. Operators can then roll
 /// back their first change.
 pub(crate) fn save_initial_version(cluster: &mut Cluster) {
     if cluster.versions.is_empty() {
-        save_active_version(cluster, v1::VersionNote::default());
+        save_version(cluster, None, v1::VersionNote::default());
     }
 }
 

@@ -56,7 +56,7 @@ pub(crate) fn record_former_grants(
 /// Records the grants of retired and truncated pools again. This has an effect only for a pool that was truncated
 /// and partly regrown, but every release does it on each configuration change, so all replicas must.
 pub(crate) fn refresh_former_grants(pools: &PoolTable, ranges: &mut RangeTable) {
-    for state in pools.values() {
+    for state in pools.unsettled() {
         if state.retired.is_some() {
             record_former_grants(pools, ranges, state.pool.id, 0);
         } else if state.truncated.is_some() {
@@ -72,4 +72,14 @@ pub(crate) fn was_granted_before(pools: &PoolTable, ranges: &RangeTable, range: 
         .get(&range.pool)
         .and_then(|pool: &PoolState| pool.offered_bounds(range.index))
         .is_some_and(|(first, last)| ranges.granted_before.intersects(first, last))
+}
+
+/// False if [`was_granted_before`] is false for all ranges of a pool.
+pub(crate) fn was_pool_granted_before(pools: &PoolTable, ranges: &RangeTable, id: PoolId) -> bool {
+    pools.get(&id).is_some_and(|state| {
+        let geometry = &state.pool.geometry;
+        ranges
+            .granted_before
+            .intersects(geometry.prefix_at(0).bits(), geometry.last_bits())
+    })
 }

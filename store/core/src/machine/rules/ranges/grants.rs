@@ -9,7 +9,7 @@
 
 use super::closed::{closed_by, closed_in};
 use super::on_hold::{grant_during_wait, held_until};
-use super::ownership::{emit_range, grant_range, release_ranges_of};
+use super::ownership::{emit_range, grant_range, release_reported, reported_ranges};
 use super::random::has_random_ranges;
 use super::selection::{GRANT_MAX, RangeAllocator, RangeSearch, has_grantable_ranges};
 use crate::machine::outcome::{Applied, Audience};
@@ -80,15 +80,11 @@ fn release_if_needed(allocator: &mut RangeAllocator<'_>, pool: PoolId, out: &mut
     }
 
     for (epoch, session) in allocator.sessions.iter() {
-        release_ranges_of(
-            allocator.pools,
-            allocator.ranges,
-            *epoch,
-            session,
-            Some(pool),
-            usize::MAX,
-            out,
-        );
+        let owned = allocator
+            .ranges
+            .blocks_of(*epoch, Some(RangeId { pool, index: 0 }));
+        let reported = Vec::from_iter(reported_ranges(session, owned));
+        release_reported(allocator.pools, allocator.ranges, session, &reported, out);
     }
 }
 
@@ -173,6 +169,13 @@ fn grant(
                 };
                 grant_range(allocator, range, epoch, &frontend, is_untouched, out);
                 granted += 1;
+
+                if is_untouched
+                    && let Some(more) = allocator.pick_following(range, limit - granted, budget)
+                {
+                    grant_range(allocator, more, epoch, &frontend, true, out);
+                    granted += more.count();
+                }
             }
             RangeSearch::NotFound if granted == 0 && !is_spare => {
                 return request_return(allocator, epoch, &frontend, request, out);
@@ -287,7 +290,7 @@ pub(crate) fn replace_range(allocator: &mut RangeAllocator<'_>, range: RangeId, 
         },
     );
     let record = RangeRecord {
-        range,
+        ranges: range.into(),
         owner,
         frontend: Some(frontend),
         closed: false,

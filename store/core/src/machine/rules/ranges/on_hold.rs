@@ -99,8 +99,10 @@ pub(crate) fn open_proven(allocator: &mut RangeAllocator<'_>, owned: &[Span]) {
 
 /// Whether a pool has ranges for new clients while grants are held.
 pub(crate) fn grants_during_wait(state: &PoolState, ranges: &RangeTable) -> bool {
-    let ranges = ranges.of_pool(state.pool.id);
-    state.ahead_next > 0 || ranges.granted > 0 || !ranges.free.is_empty()
+    let pool = state.pool.id;
+    state.ahead_next > 0
+        || ranges.of_pool(pool).granted > 0
+        || ranges.free_in(pool, 0..=u64::MAX).next().is_some()
 }
 
 /// Grants ranges while old promises may be valid. Requests for a specific range are ignored. Returns false if there
@@ -142,9 +144,9 @@ fn pick_during_wait(
     budget: &mut usize,
 ) -> RangeSearch {
     if may_use_free_ranges(allocator, pool)
-        && let Some(index) = allocator.ranges.of_pool(pool).free.first()
+        && let Some(index) = allocator.ranges.free_in(pool, 0..=u64::MAX).next()
     {
-        return RangeSearch::found_known(*index);
+        return RangeSearch::found_known(index);
     }
     pick_ahead(allocator, pool, budget)
 }

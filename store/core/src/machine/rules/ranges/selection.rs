@@ -9,6 +9,7 @@ use crate::machine::tables::{
     Cluster, LeaseTable, PoolState, PoolTable, RangeState, RangeTable, RangeUse, ReservationTable,
     SessionTable,
 };
+use leasehold_model::range_block::RangeBlock;
 use leasehold_proto::types::{PoolId, Prefix, RangeId};
 
 /// Maximum ranges granted per request.
@@ -57,11 +58,14 @@ impl RangeAllocator<'_> {
             return RangeSearch::NotFound;
         };
         let last = state.last_offered_index();
-        let free = &self.ranges.of_pool(pool).free;
 
         if has_random_ranges(self.cluster, state) {
-            if let Some(index) = free.range(first_random_index(state)..=last).next() {
-                return RangeSearch::found_known(*index);
+            if let Some(index) = self
+                .ranges
+                .free_in(pool, first_random_index(state)..=last)
+                .next()
+            {
+                return RangeSearch::found_known(index);
             }
 
             // The lowest ranges come last, and only if the old cluster cannot have leases in them.
@@ -79,14 +83,50 @@ impl RangeAllocator<'_> {
         } else {
             last
         };
-        if let Some(index) = free.range(..=last_free).next() {
-            return RangeSearch::found_known(*index);
+        if let Some(index) = self.ranges.free_in(pool, 0..=last_free).next() {
+            return RangeSearch::found_known(index);
         }
 
         match self.pick_fresh(pool, last, budget) {
             RangeSearch::NotFound => self.pick_skipped(pool, last, budget),
             found => found,
         }
+    }
+
+    /// Picks up to `limit` ranges after an untouched one that [`Self::pick_range`] has just found. They are those that it
+    /// would find next, at the same cost in `budget`, but are checked together. `None` unless all are untouched.
+    pub(super) fn pick_following(
+        &mut self,
+        found: RangeId,
+        limit: u64,
+        budget: &mut usize,
+    ) -> Option<RangeBlock> {
+        let pool = found.pool;
+        let state = self
+            .pools
+            .get(&pool)
+            .filter(|state| !is_very_large(self.cluster, state))?;
+        let offered = state.last_offered_index().checked_sub(found.index)?;
+        let index = found.index.checked_add(1)?;
+        let following = RangeBlock::starting_at(RangeId { pool, index })
+            .take(limit.min(offered).min(*budget as u64))?;
+
+        let (first, _) = state.offered_bounds(index)?;
+        let (_, last) = state.offered_bounds(following.last().index)?;
+        let is_untouched = self.ranges.states(following).is_empty()
+            && self
+                .pools
+                .overlapping(first, last)
+                .all(|other| other.pool.id == pool)
+            && !self.cluster.is_closed_by_old_cluster(first, last)
+            && !self.has_records_between(first, last);
+        if !is_untouched {
+            return None;
+        }
+
+        *budget -= following.iter().count();
+        self.pools.use_fresh_ranges(pool, following.count());
+        Some(following)
     }
 
     /// Picks a range that has never been granted, at a random position.
@@ -144,7 +184,7 @@ impl RangeAllocator<'_> {
 
             let next = state.next_fresh_index;
             let unclean_below = state.unclean_below;
-            self.pools.use_fresh_range(pool);
+            self.pools.use_fresh_ranges(pool, 1);
             if self.ranges.contains_key(&RangeId { pool, index: next }) {
                 // It was drawn at random, or proven after a restore.
                 continue;
@@ -189,7 +229,7 @@ impl RangeAllocator<'_> {
                 return RangeSearch::OutOfBudget;
             }
 
-            self.pools.use_fresh_range(pool);
+            self.pools.use_fresh_ranges(pool, 1);
             if self.ranges.contains_key(&RangeId { pool, index }) {
                 // It was drawn at random, or proven after a restore.
                 continue;
@@ -211,15 +251,9 @@ impl RangeAllocator<'_> {
 
         // Start where the last search stopped, and wrap around.
         let from = state.recheck_from;
-        let skipped = &self.ranges.of_pool(pool).skipped;
-        let after = skipped
-            .range(from..)
-            .copied()
-            .take_while(|index| *index <= last);
-        let before = skipped
-            .range(..from)
-            .copied()
-            .take_while(|index| *index <= last);
+        let after = self.ranges.skipped_in(pool, from..=last);
+        let before = self.ranges.skipped_in(pool, 0..=last);
+        let before = before.take_while(|index| *index < from);
         let candidates: Vec<u64> = after.chain(before).take(*budget + 1).collect();
 
         for index in candidates {
@@ -270,22 +304,24 @@ impl RangeAllocator<'_> {
     /// (`network/successors`).
     fn has_records(&self, pool: PoolId, index: u64) -> bool {
         let bounds = self.pools.get(&pool).and_then(|p| p.offered_bounds(index));
+        bounds.is_none_or(|(first, last)| self.has_records_between(first, last))
+    }
+
+    fn has_records_between(&self, first: u128, last: u128) -> bool {
         // Records do not overlap, so only the last one starting before the end needs checking.
-        bounds.is_none_or(|(first, last)| {
-            let before_end = self.leases.range(..=Prefix::address(last)).next_back();
-            before_end.is_some_and(|lease| lease.prefix.last_bits() >= first)
-                || self.reservations.intersecting(first, last).next().is_some()
-        })
+        let before_end = self.leases.range(..=Prefix::address(last)).next_back();
+        before_end.is_some_and(|lease| lease.prefix.last_bits() >= first)
+            || self.reservations.intersecting(first, last).next().is_some()
     }
 }
 
 /// Whether there may be a range to grant.
 pub(super) fn has_grantable_ranges(ranges: &RangeTable, state: &PoolState) -> bool {
     let last = state.last_offered_index();
-    let of_pool = ranges.of_pool(state.pool.id);
+    let pool = state.pool.id;
     state.next_fresh_index <= last
-        || of_pool.free.range(..=last).next().is_some()
-        || of_pool.skipped.range(..=last).next().is_some()
+        || ranges.free_in(pool, 0..=last).next().is_some()
+        || ranges.skipped_in(pool, 0..=last).next().is_some()
 }
 
 /// Whether another pool owns a range or has a record in `first..=last`. Free records count, because they must be

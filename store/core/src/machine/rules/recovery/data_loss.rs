@@ -181,7 +181,7 @@ pub(crate) fn set_held_ranges_closed(
             }
 
             let record = RangeRecord {
-                range,
+                ranges: range.into(),
                 owner,
                 frontend: Some(session.frontend.clone()),
                 closed,

@@ -29,7 +29,8 @@ pub(crate) fn apply_handover_range(
     record: &RangeRecord,
 ) -> bool {
     if record.closed {
-        return close_old_range(cluster, pools, record.range);
+        let mut ranges = record.ranges.iter();
+        return ranges.all(|range| close_old_range(cluster, pools, range));
     }
 
     let old = record

@@ -3,7 +3,7 @@
 use super::lifecycle::SessionWriter;
 use crate::machine::outcome::Applied;
 use crate::machine::rules::deadlines::sessions::is_fully_expired_in;
-use crate::machine::rules::ranges::ownership::{Reported, free_range};
+use crate::machine::rules::ranges::ownership::{Reported, free_ranges, within_budget};
 use crate::machine::tables::Session;
 use leasehold_proto::types::{Epoch, FrontendId, LogIndex, RangeId, RelationshipId};
 
@@ -121,16 +121,12 @@ fn settle_session(
     let mut owns_ranges = false;
     for pool in pools {
         // R1: until it has acknowledged the removal, the session may still assign from its ranges.
-        let limit = if has_acked { *budget } else { 0 };
         let first = RangeId { pool, index: 0 };
-        let ranges: Vec<RangeId> = writer
-            .ranges
-            .owned_from(epoch, Some(first))
-            .take(limit)
-            .collect();
-        *budget -= ranges.len();
-        for range in ranges {
-            free_range(writer.pools, writer.ranges, range, Reported::All, out);
+        if has_acked {
+            let owned = writer.ranges.blocks_of(epoch, Some(first));
+            for block in within_budget(writer.cluster.format, owned, budget) {
+                free_ranges(writer.pools, writer.ranges, block, Reported::All, out);
+            }
         }
 
         owns_ranges |= writer

@@ -8,11 +8,12 @@ use crate::machine::format::STEP_MAX;
 use crate::machine::outcome::Applied;
 use crate::machine::rules::deadlines::sessions::is_fully_expired;
 use crate::machine::rules::ranges::ownership::{
-    Reported, free_range, release_ranges_of, set_closed,
+    Reported, free_ranges, release_reported, reported_ranges, set_closed, within_budget,
 };
 use crate::machine::tables::{RangeTable, Session};
+use leasehold_model::range_block::RangeBlock;
 use leasehold_proto::time::ClusterTime;
-use leasehold_proto::types::{Epoch, RangeId};
+use leasehold_proto::types::{Epoch, PoolId, RangeId};
 
 /// Whether some of a session's ranges have yet to be freed or closed.
 pub(crate) fn has_ranges_to_withdraw(ranges: &RangeTable, epoch: Epoch, session: &Session) -> bool {
@@ -25,7 +26,7 @@ pub(crate) fn has_ranges_to_withdraw(ranges: &RangeTable, epoch: Epoch, session:
 }
 
 impl SessionWriter<'_> {
-    /// How many ranges one step handles.
+    /// How many changes one step makes.
     pub(super) fn range_step(&self) -> usize {
         if self.cluster.format.withdraws_gradually() {
             STEP_MAX
@@ -35,7 +36,7 @@ impl SessionWriter<'_> {
     }
 
     /// Frees the ranges in which a session has reported every lease, and closes the others. The session must have
-    /// stopped or terminated. Handles at most `limit` ranges, and returns how many.
+    /// stopped or terminated. Makes at most `limit` changes, and returns how many.
     pub(super) fn withdraw_ranges(
         &mut self,
         epoch: Epoch,
@@ -47,22 +48,26 @@ impl SessionWriter<'_> {
             return 0;
         };
 
-        let freed = release_ranges_of(self.pools, self.ranges, epoch, session, None, limit, out);
-        let open = self.ranges.first_open(epoch, limit - freed);
-        for range in &open {
-            set_closed(self.pools, self.ranges, epoch, session, *range, true, out);
+        let format = self.cluster.format;
+        let mut budget = limit;
+        let owned = self.ranges.blocks_of(epoch, None);
+        let freed = within_budget(format, reported_ranges(session, owned), &mut budget);
+        release_reported(self.pools, self.ranges, session, &freed, out);
+        let has_freed_all = budget > 0;
+
+        for block in within_budget(format, self.ranges.open_blocks(epoch), &mut budget) {
+            set_closed(self.pools, self.ranges, epoch, session, block, true, out);
         }
 
         // The working set is kept until all the ranges outside it have been freed.
         if session.working_set.is_some() {
-            self.activity.counters.reopened += freed as u64;
-            if freed < limit
-                && let Some(session) = self.sessions.get_mut(epoch)
-            {
+            self.activity.counters.reopened +=
+                freed.into_iter().map(RangeBlock::count).sum::<u64>();
+            if has_freed_all && let Some(session) = self.sessions.get_mut(epoch) {
                 session.working_set = None;
             }
         }
-        freed + open.len()
+        limit - budget
     }
 
     /// Continues where earlier calls of [`Self::withdraw_ranges`] reached their limit.
@@ -87,7 +92,8 @@ impl SessionWriter<'_> {
         }
     }
 
-    /// R4: frees up to `limit` of a session's ranges in pools for which it has fully expired, and returns how many.
+    /// R4: frees a session's ranges in pools for which it has fully expired. Makes at most `limit` changes, and returns
+    /// how many.
     pub(crate) fn reopen_expired_ranges(
         &mut self,
         epoch: Epoch,
@@ -99,33 +105,28 @@ impl SessionWriter<'_> {
             return 0;
         };
 
-        let mut expired = Vec::new();
-        for pool in self.ranges.pools_owned_in(epoch) {
-            let state = self.pools.get(&pool);
-            if state.is_some_and(|state| {
+        let has_expired = |pool: &PoolId| {
+            let state = self.pools.get(pool);
+            state.is_some_and(|state| {
                 is_fully_expired(self.cluster, session, state, ClusterTime::ZERO)
-            }) {
-                let owned = self
-                    .ranges
-                    .owned_from(epoch, Some(RangeId { pool, index: 0 }));
-                expired.extend(owned.take(limit - expired.len()));
-            }
-            if expired.len() == limit {
-                break;
-            }
-        }
+            })
+        };
+        let pools = self
+            .ranges
+            .pools_owned_in(epoch)
+            .into_iter()
+            .filter(has_expired);
+        let owned = pools.flat_map(|pool| {
+            self.ranges
+                .blocks_of(epoch, Some(RangeId { pool, index: 0 }))
+        });
 
         // The session may have left leases unreported, so the ranges no longer allow adoption (R7).
-        for range in &expired {
-            free_range(
-                self.pools,
-                self.ranges,
-                *range,
-                Reported::PerhapsNotAll,
-                out,
-            );
+        let mut budget = limit;
+        for block in within_budget(self.cluster.format, owned, &mut budget) {
+            free_ranges(self.pools, self.ranges, block, Reported::PerhapsNotAll, out);
+            self.activity.counters.reopened += block.count();
         }
-        self.activity.counters.reopened += expired.len() as u64;
-        expired.len()
+        limit - budget
     }
 }

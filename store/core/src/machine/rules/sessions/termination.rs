@@ -155,18 +155,18 @@ fn reopen_for_owner(writer: &mut SessionWriter<'_>, epoch: Epoch, out: &mut Appl
         return;
     };
 
-    for range in writer.ranges.owned_by(epoch, None) {
+    for block in Vec::from_iter(writer.ranges.blocks_of(epoch, None)) {
         // R11: ranges that were taken back after data loss stay closed.
         let is_held = writer
             .pools
-            .get(&range.pool)
+            .get(&block.pool())
             .is_some_and(|state| writer.cluster.data_loss.holds_pool(&state.pool));
         set_closed(
             writer.pools,
             writer.ranges,
             epoch,
             session,
-            range,
+            block,
             is_held,
             out,
         );
