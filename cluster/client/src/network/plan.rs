@@ -107,7 +107,7 @@ impl Plan {
         let mut whole = file.config.to_wire_after(active.as_ref());
         warnings.extend(joined::keep(access, &mut whole, active.as_ref(), false).await?);
         let mut request = v1::ApplyNetworkRequest {
-            network: Some(whole.clone()),
+            network: None,
             expected_version: *expected_version,
             dry_run: true,
             note: proposal.note.clone(),
@@ -124,7 +124,10 @@ impl Plan {
         };
         let left_out = match only {
             Some(name) => restrict(&mut request, name, active.as_ref(), whole)?,
-            None => Vec::new(),
+            None => {
+                request.network = Some(whole);
+                Vec::new()
+            }
         };
 
         let wanted = request.network.clone().unwrap_or_default();
@@ -157,7 +160,7 @@ impl Plan {
 
         if planned.unchanged {
             plan.change.differences = Some(Vec::new());
-        } else if let Some(old) = &active
+        } else if let Some(old) = active
             && let Err(warning) = plan.compare(access, old, wanted).await
         {
             // Only a warning: the store has accepted the file, and its validation is authoritative.
@@ -177,12 +180,12 @@ impl Plan {
     async fn compare(
         &mut self,
         access: &StoreAccess,
-        active: &v1::Network,
+        active: v1::Network,
         wanted: v1::Network,
     ) -> Result<(), String> {
         let unknown = |error| format!("cannot determine what will change: {error}");
-        let old = require_valid(Network::from_wire(active)).map_err(unknown)?;
-        let new = require_valid(resolve_against(active, wanted)).map_err(unknown)?;
+        let old = require_valid(Network::try_from(active)).map_err(unknown)?;
+        let new = require_valid(resolve_against(old.to_wire(), wanted)).map_err(unknown)?;
         self.change.differences = Some(differences(&old, &new));
         self.change.disruptive |= changes_server(&old, &new);
 

@@ -11,7 +11,7 @@ use leasehold_proto::v1;
 use serde::Serialize;
 use toml::{Table, Value};
 
-use super::text::network_table;
+use super::text::{SameItems, network_table};
 
 /// The arrays of tables in file order: key, label, and whether order matters because the first match wins.
 const ITEMS: [(&str, &str, bool); 7] = [
@@ -60,7 +60,7 @@ pub fn resolve_against(
         }
     }
 
-    Network::from_wire(&new)
+    Network::try_from(new)
 }
 
 /// One difference. The field names are stable.
@@ -188,8 +188,9 @@ pub fn differences(old: &Network, new: &Network) -> Vec<String> {
 
 /// Returns the differences in file order.
 pub fn compare(old: &Network, new: &Network) -> Vec<Difference> {
-    let old = network_table(old);
-    let new = network_table(new);
+    let same = SameItems::of(old, new);
+    let old = network_table(old, &same);
+    let new = network_table(new, &same);
     let mut found = Vec::new();
 
     diff_options(

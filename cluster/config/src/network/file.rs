@@ -138,7 +138,15 @@ impl Checked<NetworkConfig> {
             }
         };
 
+        // Locating a name means parsing the file again.
+        let network = &self.config.network;
+        let candidates = network
+            .auto
+            .iter()
+            .flat_map(|auto| auto.frontends.iter().cloned());
+        let mut listed = network.listed_frontends().into_iter().chain(candidates);
         if !seen.is_empty()
+            && listed.any(|name| !seen.contains(name.as_str()))
             && let Some(document) = parse_merged(&problems)
         {
             let mut root = Table::root(&document, &problems);

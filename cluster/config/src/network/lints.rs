@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use leasehold_model::network::Network;
 use leasehold_model::network::keys::{LIFETIMES, POOL};
 use leasehold_model::pool::Pool;
-use leasehold_proto::types::{Duid, IaKind, Prefix, RelationshipId};
+use leasehold_proto::types::{Duid, IaKind, PoolId, Prefix, RelationshipId};
 
 use super::location::Locations;
 use crate::parser::{Problems, Table};
@@ -123,13 +123,11 @@ pub(super) fn order(network: &Network, locations: &[Locations], problems: &Probl
         (a.link, a.kind, a.relationship) == (b.link, b.kind, b.relationship)
             && a.geometry.length_bits() == b.geometry.length_bits()
     };
-    let order = |pool: &Pool| {
-        let relationship = network
-            .relationships
-            .iter()
-            .find(|r| r.id == pool.relationship)?;
-        relationship.pools.iter().position(|id| *id == pool.id)
-    };
+    let positions = network
+        .relationships
+        .iter()
+        .flat_map(|r| r.pools.iter().zip(0..));
+    let order: BTreeMap<&PoolId, usize> = positions.collect();
 
     for (pool, location) in network
         .pools
@@ -138,9 +136,11 @@ pub(super) fn order(network: &Network, locations: &[Locations], problems: &Probl
         .filter(|(pool, _)| !pool.classes.is_empty())
     {
         let is_before = |other: &&Pool| {
-            other.classes.is_empty() && alike(pool, other) && order(other) < order(pool)
+            other.classes.is_empty()
+                && alike(pool, other)
+                && order.get(&other.id) < order.get(&pool.id)
         };
-        if let Some(open) = network.pools.iter().find(is_before) {
+        if let Some(open) = network.pools_on(pool.link).find(is_before) {
             let message = format!(
                 "this pool is used only when pool `{}` is exhausted, because that pool accepts all clients \
                  and comes first in the relationship",
@@ -241,22 +241,23 @@ pub(super) fn unused_lifetimes(
     problems: &Problems<'_>,
 ) {
     let wire = network.to_wire();
-    let per_link = wire
-        .links
-        .iter()
-        .zip(links)
-        .map(|(link, location)| (link.lifetimes, Some(&link.name), location));
+    let per_link = network.links.iter().zip(&wire.links).zip(links);
+    let per_link =
+        per_link.map(|((link, wire), location)| (wire.lifetimes, Some(link.id), location));
     for (lifetimes, link, location) in per_link.chain([(wire.lifetimes, None, global)]) {
         let Some(mut lifetimes) = lifetimes else {
             continue;
         };
 
-        let mut pools: Vec<_> = wire
-            .pools
-            .iter()
-            .filter(|pool| link.is_none_or(|link| pool.link == *link))
-            .cloned()
-            .collect();
+        let mut pools = match link {
+            Some(link) => {
+                let on_link = network.pools_on(link);
+                on_link
+                    .filter_map(|pool| network.wire_pool(pool.id).cloned())
+                    .collect()
+            }
+            None => wire.pools.clone(),
+        };
         for key in LIFETIMES {
             let pool_key = POOL
                 .iter()
@@ -285,15 +286,17 @@ pub(super) fn unused_lifetimes(
 
 /// Warns of links where only routers that support Prefix Exclude (RFC 6603) can get a prefix.
 pub(super) fn excluded_parts(network: &Network, locations: &[Locations], problems: &Problems<'_>) {
-    for link in &network.links {
-        let mut prefixes = (network.pools.iter().zip(locations))
-            .filter(|(pool, _)| pool.link == link.id && pool.kind == IaKind::Pd)
-            .peekable();
-        let Some((_, location)) = prefixes.peek().copied() else {
+    for (pool, location) in network.pools.iter().zip(locations) {
+        let Some(link) = network.link(pool.link).filter(|_| pool.exclude.is_some()) else {
             continue;
         };
 
-        if prefixes.all(|(pool, _)| pool.exclude.is_some()) {
+        let mut prefixes = network
+            .pools_on(link.id)
+            .filter(|other| other.kind == IaKind::Pd)
+            .peekable();
+        let is_first = prefixes.peek().is_some_and(|first| first.id == pool.id);
+        if is_first && prefixes.all(|other| other.exclude.is_some()) {
             let message = format!(
                 "set on every prefix pool of link `{}`, so routers that do not request option 67 get no \
                  prefix; add a pool without `exclude_length` for them",

@@ -5,7 +5,7 @@
 pub(super) mod items;
 mod options;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap, HashSet};
 
 use leasehold_model::network::keys::{LIFETIMES, LIMITS, SERVER, TIMING};
 use leasehold_model::network::{Network, fill_implicit_defaults};
@@ -18,15 +18,87 @@ use super::keys::KeyValues;
 use items::{AutoText, ClassText, LinkText, PoolText, RelationshipText, host};
 use options::OptionsText;
 
-/// The same as [`network_toml`], as a value.
-pub(super) fn network_table(network: &Network) -> toml::Table {
+/// The same as [`network_toml`], as a value. The items in `same` have only their names.
+pub(super) fn network_table(network: &Network, same: &SameItems<'_>) -> toml::Table {
     // Every value has a TOML form.
-    toml::Table::try_from(text(network)).unwrap_or_default()
+    toml::Table::try_from(text(network, same)).unwrap_or_default()
+}
+
+/// The names of the links and pools that have the same text in two networks.
+#[derive(Default)]
+pub(super) struct SameItems<'n> {
+    links: HashSet<&'n str>,
+    pools: HashSet<&'n str>,
+}
+
+impl<'n> SameItems<'n> {
+    pub(super) fn of(old: &'n Network, new: &'n Network) -> Self {
+        let [old, new] = [old, new].map(Network::to_wire);
+        // An item's text also depends on these.
+        if (&old.definitions, &old.names) != (&new.definitions, &new.names) {
+            return Self::default();
+        }
+
+        Self {
+            links: same_names(
+                &old.links,
+                &new.links,
+                |link| &link.name,
+                |link| v1::Link {
+                    id: 0,
+                    ..link.clone()
+                },
+            ),
+            pools: same_names(
+                &old.pools,
+                &new.pools,
+                |pool| &pool.name,
+                |pool| v1::Pool {
+                    id: 0,
+                    ..pool.clone()
+                },
+            ),
+        }
+    }
+}
+
+fn same_names<'n, T: PartialEq>(
+    old: &'n [T],
+    new: &'n [T],
+    name_of: fn(&T) -> &str,
+    without_id: fn(&T) -> T,
+) -> HashSet<&'n str> {
+    let by_name: HashMap<&str, &T> = old.iter().map(|item| (name_of(item), item)).collect();
+    let is_same = |item: &&T| {
+        by_name
+            .get(name_of(item))
+            .is_some_and(|old| without_id(old) == without_id(item))
+    };
+    new.iter().filter(is_same).map(name_of).collect()
+}
+
+#[derive(Serialize)]
+#[serde(untagged)]
+enum ItemText<T> {
+    Whole(Box<T>),
+    Named { name: String },
+}
+
+impl<T> ItemText<T> {
+    fn new(name: &str, same: &HashSet<&str>, whole: impl FnOnce() -> T) -> Self {
+        if same.contains(name) {
+            Self::Named {
+                name: name.to_owned(),
+            }
+        } else {
+            Self::Whole(Box::new(whole()))
+        }
+    }
 }
 
 /// Serializes the configuration. Does not fail in practice, since every value has a TOML form.
 pub fn network_toml(network: &Network) -> Result<String, toml::ser::Error> {
-    toml::to_string(&text(network))
+    toml::to_string(&text(network, &SameItems::default()))
 }
 
 /// The structured form, including the store-assigned version and server DUIDs.
@@ -39,7 +111,7 @@ pub fn network_view(network: &Network) -> impl Serialize + use<> {
     StoredNetworkText {
         version: network.version,
         server_duids: duids.collect(),
-        file: text(network),
+        file: text(network, &SameItems::default()),
     }
 }
 
@@ -71,9 +143,9 @@ struct NetworkText {
     class: Vec<ClassText>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     host: Vec<KeyValues>,
-    link: Vec<LinkText>,
+    link: Vec<ItemText<LinkText>>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pool: Vec<PoolText>,
+    pool: Vec<ItemText<PoolText>>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     relationship: Vec<RelationshipText>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -91,7 +163,7 @@ struct ServerText {
     values: KeyValues,
 }
 
-fn text(network: &Network) -> NetworkText {
+fn text(network: &Network, same: &SameItems<'_>) -> NetworkText {
     let mut wire = network.to_wire().clone();
     // A stored configuration may omit some defaults.
     fill_implicit_defaults(&mut wire);
@@ -126,10 +198,18 @@ fn text(network: &Network) -> NetworkText {
             .map(|wire| host(&dictionary, wire))
             .collect(),
         link: links
-            .map(|(link, wire)| LinkText::new(&dictionary, network, link, wire))
+            .map(|(link, wire)| {
+                ItemText::new(&link.name, &same.links, || {
+                    LinkText::new(&dictionary, network, link, wire)
+                })
+            })
             .collect(),
         pool: pools
-            .map(|(pool, wire)| PoolText::new(&dictionary, pool, wire))
+            .map(|(pool, wire)| {
+                ItemText::new(&pool.name, &same.pools, || {
+                    PoolText::new(&dictionary, pool, wire)
+                })
+            })
             .collect(),
         relationship: wire
             .relationships
