@@ -16,6 +16,7 @@ use futures::StreamExt;
 use futures::future::BoxFuture;
 use futures::stream::FuturesOrdered;
 use leasehold_proto::time::LocalTime;
+use leasehold_proto::types::LogIndex;
 use leasehold_store_core::machine::{
     Command, CommandBatch, FORMAT_PREVIOUS_RELEASE, FORMAT_VERSION, Machine, Outcome,
 };
@@ -39,8 +40,6 @@ const TIMER_PAUSE: Duration = Duration::from_millis(80);
 const MERGE_PAUSE: Duration = Duration::from_millis(25);
 /// Minimum interval between entries that only advance time, while timers are backlogged.
 const TICK_PAUSE: Duration = Duration::from_millis(20);
-/// Maximum interval between entries if the lease history is on. It takes a longer silence for an outage.
-const SILENCE_MAX: Duration = Duration::from_secs(2);
 /// Delay before retrying a takeover.
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
 /// Timeout for a quorum to confirm this node's leadership.
@@ -192,9 +191,11 @@ impl Leader {
     /// Takes over as leader once all committed entries are applied, bootstrapping an empty cluster first. Returns
     /// false if it must be retried.
     async fn take_over(&mut self, term: u64) -> Result<bool, String> {
-        if !confirm(&self.node).await {
+        // This waits until all committed entries are applied. The last of them began this term.
+        let confirmed = tokio::time::timeout(CONFIRM_TIMEOUT, self.node.linearizable()).await;
+        let Ok(Ok(first_index)) = confirmed else {
             return Ok(false);
-        }
+        };
 
         let is_bootstrapped = self.replica.lock().machine.cluster().is_some();
         if !is_bootstrapped {
@@ -207,7 +208,8 @@ impl Leader {
 
         let mut replica = self.replica.lock();
         self.format = replica.machine.format().max(FORMAT_PREVIOUS_RELEASE);
-        replica.lead(clock::now(), &self.config.name, term);
+        let heard_ago = self.node.leader_seen_ago();
+        replica.lead(heard_ago, LogIndex(first_index), &self.config.name, term);
         Ok(true)
     }
 
@@ -283,8 +285,7 @@ impl Leader {
             || replica.machine.format() < self.format
             || self
                 .watched_second_ends_ms(&replica)
-                .is_some_and(|ends| ends <= unix_ms)
-            || replica.history.is_some() && self.last_tick + SILENCE_MAX <= now;
+                .is_some_and(|ends| ends <= unix_ms);
         let may_tick = self.next_tick(&replica.machine) <= now;
         drop(replica);
 
@@ -456,12 +457,4 @@ impl Leader {
         replica.next_wake = now + pause;
         pause
     }
-}
-
-/// Confirms leadership with a quorum and waits until all previously committed entries are applied.
-async fn confirm(node: &RaftNode<Replica>) -> bool {
-    matches!(
-        tokio::time::timeout(CONFIRM_TIMEOUT, node.linearizable()).await,
-        Ok(Ok(_))
-    )
 }

@@ -5,6 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use bytes::Bytes;
@@ -131,6 +132,12 @@ impl<R: Replicated> RaftNode<R> {
             Err(RaftError::APIError(_)) => Err(ProposeError::Unknown),
             Err(RaftError::Fatal(error)) => Err(ProposeError::Stopped(self.reason(&error))),
         }
+    }
+
+    /// How long ago this node last accepted a message from a leader.
+    #[must_use]
+    pub fn leader_seen_ago(&self) -> Option<Duration> {
+        self.inner.leader_seen.lock().map(|at| at.elapsed())
     }
 
     /// Whether proposals should be delayed, because Raft may refuse them until a quorum responds again.

@@ -2,15 +2,17 @@
 //!
 //! Outputs are dispatched under the lock that produced them, so each connection's messages stay in order.
 
+use std::time::Duration;
+
 use leasehold_model::session::{FromStore, ToStore};
 use leasehold_proto::event::ELECTED;
 use leasehold_proto::time::LocalTime;
 use leasehold_proto::trace::TracedClient;
-use leasehold_proto::types::FrontendId;
+use leasehold_proto::types::{FrontendId, LogIndex};
 use leasehold_proto::v1::{self, WarningCode};
 use leasehold_store_core::machine::Outcome;
 use leasehold_store_core::manager::{
-    ConnectionId, LeaderClock, ManagerOutput, Token, TraceId, TraceRefusal,
+    ConnectionId, ElectionTimes, LeaderClock, ManagerOutput, Token, TraceId, TraceRefusal,
 };
 use tokio::sync::mpsc;
 
@@ -27,14 +29,27 @@ const WAITING_BYTES_MAX: usize = 256 << 20;
 const SIZE_CHECK_EVERY: usize = 64;
 
 impl Replica {
-    /// Takes over as leader. `name` is this node's name.
-    pub(crate) fn lead(&mut self, now: LocalTime, name: &str, term: u64) {
+    /// Takes over as leader, in the term that began at `first_index`. `name` is this node's name.
+    pub(crate) fn lead(
+        &mut self,
+        heard_ago: Option<Duration>,
+        first_index: LogIndex,
+        name: &str,
+        term: u64,
+    ) {
+        let now = clock::now();
+
         // Each leader evaluates the states from scratch.
         self.states = Default::default();
         self.full_pools = Default::default();
         self.sampler = Default::default();
 
-        self.clock = Some(LeaderClock::start(self.machine.time(), now));
+        let election = ElectionTimes {
+            applied_at: self.applied_at,
+            heard_ago,
+            first_index,
+        };
+        self.clock = Some(LeaderClock::resume(&self.machine, election, now));
         self.manager.become_leader(now, &self.machine);
         self.record_event(name, ELECTED, &format!("term {term}"), false);
         self.dispatch_outputs();

@@ -9,6 +9,7 @@
 mod admin;
 mod api_tokens;
 mod ca;
+mod clock;
 mod cluster;
 mod credentials;
 mod frontend;

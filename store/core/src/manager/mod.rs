@@ -40,6 +40,6 @@ pub use links::{LinkDown, LinkDownReason, LinkSettings};
 pub use relationships::{
     ClusterEvent, PartnerStatus, RelationshipState, RelationshipStates, StateSince,
 };
-pub use stamp::LeaderClock;
+pub use stamp::{ElectionTimes, LeaderClock};
 pub use state::{ManagerOutput, ManagerSettings, SessionManager};
 pub use traces::{TraceId, TraceOutput, TraceRefusal};

@@ -9,9 +9,10 @@ use crate::sim::world::{Event, World, trace};
 use leasehold_proto::types::LogIndex;
 use leasehold_store_core::election::{Evidence, LogEnd, Phase, may_lead};
 use leasehold_store_core::machine::{CommandBatch, Machine};
-use leasehold_store_core::manager::LeaderClock;
+use leasehold_store_core::manager::{ElectionTimes, LeaderClock};
 use rand::RngExt;
 use std::sync::Arc;
+use std::time::Duration;
 
 /// How long a node listens for frontends after it starts.
 const LISTENING: Nanos = ms(4200);
@@ -66,12 +67,21 @@ impl World {
             self,
             "store node {leader} leads in term {} from index {last}", self.store.term
         );
+        let heard_ago = Some(Duration::from_nanos(self.now - self.store.deposed_at));
+        // The model's log has no empty entries, so they are only counted.
+        self.store.empty_entries += 1;
+        let first_index = LogIndex(last.0 + self.store.empty_entries);
         for node in 0..nodes {
             let now = self.store.nodes[node].clock.local(self.now);
             let state = &mut self.store.nodes[node];
             if node == leader {
                 state.proposed.clear();
-                state.leader_clock = Some(LeaderClock::start(state.machine.time(), now));
+                let election = ElectionTimes {
+                    applied_at: state.applied_at,
+                    heard_ago,
+                    first_index,
+                };
+                state.leader_clock = Some(LeaderClock::resume(&state.machine, election, now));
                 state.manager.become_leader(now, &state.machine);
             } else if state.up && state.cut == 0 {
                 state.leader_clock = None;
@@ -119,6 +129,7 @@ impl World {
             return;
         };
         trace!(self, "store node {leader} is deposed");
+        self.store.deposed_at = self.now;
         // Advance the term now, so that none of the old leader's entries commit.
         self.store.term += 1;
         let generation = self.store.nodes[leader].generation;

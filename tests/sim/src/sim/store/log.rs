@@ -119,6 +119,7 @@ impl World {
         proposer: Option<(usize, Vec<Option<Token>>)>,
     ) {
         self.store.log.push((self.now, Arc::clone(&payload)));
+        self.store.empty_entries = 0;
         for node in self
             .store
             .nodes
@@ -214,6 +215,7 @@ impl World {
             };
             let state = &mut self.store.nodes[node];
             let applied = state.machine.apply(index, &batch);
+            state.applied_at = now;
             state
                 .manager
                 .on_applied(now, index, &applied, &state.machine);

@@ -18,6 +18,7 @@ use super::clock::{DriftClock, Nanos, ms};
 use super::plan::Plan;
 use super::world::World;
 use leasehold_proto::time::ClusterTime;
+use leasehold_proto::time::LocalTime;
 use leasehold_proto::types::ClusterId;
 use leasehold_store_core::machine::{Bootstrap, Command, Machine};
 use leasehold_store_core::manager::{LeaderClock, ManagerSettings, SessionManager, Token};
@@ -43,6 +44,8 @@ pub(super) struct Node {
     /// The highest index that a frontend has reported to this process.
     reported: u64,
     started_at: Nanos,
+    /// When its machine last applied an entry, or was loaded.
+    applied_at: LocalTime,
     leader_clock: Option<LeaderClock>,
     disk: BTreeMap<Vec<u8>, Vec<u8>>,
     unflushed: VecDeque<Rows>,
@@ -71,6 +74,10 @@ pub(super) struct Store {
     /// The leader that a majority follows.
     pub(super) leader: Option<usize>,
     term: u64,
+    /// When the last leader lost its majority.
+    deposed_at: Nanos,
+    /// How many terms have begun since the last entry.
+    empty_entries: u64,
     electing: bool,
     /// Nothing is committed before this time.
     pub(super) stalled_until: Nanos,
@@ -93,6 +100,7 @@ impl Store {
             is_changing_members: false,
             reported: 0,
             started_at: 0,
+            applied_at: LocalTime::ZERO,
             leader_clock: None,
             disk: BTreeMap::new(),
             unflushed: VecDeque::new(),
@@ -108,6 +116,8 @@ impl Store {
             next_number: 1,
             leader: None,
             term: 0,
+            deposed_at: 0,
+            empty_entries: 0,
             electing: false,
             stalled_until: 0,
             reference: Machine::default(),

@@ -253,6 +253,7 @@ impl World {
             Ok(machine) => {
                 let state = &mut self.store.nodes[node];
                 state.machine = machine;
+                state.applied_at = state.clock.local(self.now);
                 state.disk = rows.iter().cloned().collect();
                 state.unflushed.clear();
                 state.manager.on_restored(&state.machine);
