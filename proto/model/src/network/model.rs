@@ -260,6 +260,15 @@ impl Network {
             .filter(|pool| pool.geometry.slot_of(prefix).is_some())
     }
 
+    /// The pool that leases this address, or a prefix that contains it.
+    #[must_use]
+    pub fn pool_containing(&self, address: u128) -> Option<&Pool> {
+        let (_, position) = self.indexes.pools_starting_up_to(address).last()?;
+        self.pools
+            .get(*position)
+            .filter(|pool| address <= pool.geometry.last_bits())
+    }
+
     /// The addresses in pools that options name. Sixteen bytes never equal one by chance, so the options' types
     /// do not matter.
     #[must_use]

@@ -1,9 +1,9 @@
 //! Selects the logical server, and the partner within it, that answers a message
 //! (docs/design/failover.md#which-partner-answers, SV-133, FO-908, RFC 7031 §4.7).
 //!
-//! The server depends only on the message and the configuration: the Server ID if present, or for a Rebind, the pools
-//! of its leases. Otherwise clients are spread over the link's relationships, and the others join in once the client
-//! has waited.
+//! The server depends only on the message and the configuration: the Server ID if present, or the pools of the
+//! addresses in a Rebind or a registration. Otherwise clients are spread over the link's relationships, and the others
+//! join in once the client has waited.
 //!
 //! Both partners must compute the same buckets, so hashes are keyed by the server DUID or a constant.
 //!
@@ -105,6 +105,14 @@ pub(crate) fn choose_server(
                 .find_map(|pool| topology.own_server_of_pool(pool.id))
                 .ok_or(Discard::NotOurs);
         }
+    }
+
+    // The other servers cannot tell whether the address is leased.
+    if let Some(registration) = message.registration
+        && let Some(pool) = topology.network().pool_containing(registration.address)
+        && pool.link == topology.link(link).id
+    {
+        return topology.own_server_of_pool(pool.id).ok_or(Discard::NotOurs);
     }
 
     let first = spread(client, count);

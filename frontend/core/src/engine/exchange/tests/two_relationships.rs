@@ -1,10 +1,10 @@
 //! Two relationships on one link, acting as separate servers (docs/design/failover.md).
 
-use super::fixture::{LAN, OTHER_SERVER_DUID, SERVER_DUID, network, pool};
-use super::message::DUID;
+use super::fixture::{LAN, MULTICAST, OTHER_SERVER_DUID, SERVER_DUID, ip, network, pool};
+use super::message::{DUID, OTHER_DUID};
 use super::{Fixture, Msg};
 use crate::codec::Discard;
-use crate::codec::wire::{msg, status};
+use crate::codec::wire::{msg, opt, status};
 use leasehold_model::session::StoreEvent;
 use leasehold_proto::lease::LeaseState;
 use leasehold_proto::types::{IaKind, PoolId, Prefix};
@@ -198,4 +198,45 @@ fn no_refusal_while_other_relationship_awaits_range() {
     }
     assert!(fx.wait(300).is_empty());
     assert_eq!(fx.discarded(Discard::RangesDry), 40);
+}
+
+// Covers SV-381.
+#[test]
+fn only_the_server_of_a_pool_registers_its_addresses() {
+    let mut wire = shared("fe-d");
+    wire.links[0].register_addresses = true;
+    let mut r1 = Fixture::with("fe-a", wire.clone());
+    let mut r2 = Fixture::with("fe-c", wire);
+
+    let is_registered = |fx: &mut Fixture, address: &str, duid: &[u8]| {
+        let data = [&ip(address).octets()[..], &[0, 0, 1, 0, 0, 0, 2, 0]].concat();
+        let message = Msg::bare(msg::ADDR_REG_INFORM)
+            .client(duid)
+            .opt(opt::IA_ADDR, &data);
+        fx.send_on(1, address, 546, MULTICAST, message.as_ref())
+            .is_some()
+    };
+
+    // The hashes of these clients select both servers, but only `r1` knows its leases.
+    r1.lease("2001:db8:1::1810", OTHER_DUID, 1, LeaseState::Active);
+    for n in 0..20 {
+        let duid = [0, 4, 9, 9, 0, n];
+        let mut by_both =
+            |address: &str| [&mut r1, &mut r2].map(|fx| is_registered(fx, address, &duid));
+        assert_eq!(by_both("2001:db8:1::1810"), [false, false]);
+        assert_eq!(by_both(&format!("2001:db8:1::31{n:02}")), [false, true]);
+
+        let [first, second] = by_both(&format!("2001:db8:1::ab{n:02}"));
+        assert_ne!(
+            first, second,
+            "one server registers an address outside the pools"
+        );
+    }
+
+    for n in 0..20 {
+        let duid = [0, 4, 9, 9, 0, n];
+        let prefix = format!("2001:db8:8000:{n:x}00::");
+        r1.lease(&format!("{prefix}/56"), &duid, 1, LeaseState::Active);
+        assert!(is_registered(&mut r1, &format!("{prefix}7"), &duid));
+    }
 }
