@@ -5,7 +5,7 @@ use super::ranges::SpecialAddresses;
 use super::taken::TakenAddresses;
 use leasehold_model::network::{Limits, Link, Network};
 use leasehold_model::pool::Pool;
-use leasehold_proto::types::{FrontendId, LinkId, PoolId, Prefix, RelationshipId};
+use leasehold_proto::types::{FrontendId, IaKind, LinkId, PoolId, Prefix, RelationshipId};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,6 +23,8 @@ pub(crate) struct OwnNetwork {
     positions: Vec<usize>,
     /// The relationships of those pools.
     relationships: BTreeSet<RelationshipId>,
+    /// The lengths of the prefixes that they delegate.
+    delegated_lengths: BTreeSet<u8>,
     /// The limits set by classes, with defaults for unset fields.
     class_limits: Vec<Limits>,
     extend_interval: Duration,
@@ -35,6 +37,7 @@ impl Default for OwnNetwork {
             network: None,
             positions: Vec::new(),
             relationships: BTreeSet::new(),
+            delegated_lengths: BTreeSet::new(),
             class_limits: Vec::new(),
             extend_interval: EXTEND_INTERVAL_MAX,
             serves_without_pools: false,
@@ -58,6 +61,9 @@ impl OwnNetwork {
                 own.positions.push(position);
                 own.relationships.insert(pool.relationship);
                 own.extend_interval = own.extend_interval.min(pool.autonomy / EXTEND_DIVISOR);
+                if pool.kind == IaKind::Pd {
+                    own.delegated_lengths.insert(pool.geometry.length_bits());
+                }
             }
         }
 
@@ -137,6 +143,11 @@ impl OwnNetwork {
     /// The relationships in which this frontend is a partner and that have pools.
     pub(super) fn own_relationships(&self) -> &BTreeSet<RelationshipId> {
         &self.relationships
+    }
+
+    /// The lengths of the prefixes that this frontend delegates.
+    pub(super) fn delegated_lengths(&self) -> impl Iterator<Item = u8> {
+        self.delegated_lengths.iter().copied()
     }
 
     /// All of this frontend's pools, by id.

@@ -7,4 +7,5 @@ pub(super) mod link_pools;
 pub(super) mod local;
 pub(super) mod options;
 pub(super) mod position;
+mod selector_index;
 pub(super) mod topology;

@@ -8,8 +8,9 @@ use super::class_index::{Audience, ClassIndex};
 use super::link_pools::LinkPools;
 use super::options::ScopedOptions;
 use super::position::{LinkAt, RelationshipAt};
+use super::selector_index::SelectorIndex;
 use crate::codec::RelayLevel;
-use leasehold_model::network::{Link, LinkSelector, Network, Relationship};
+use leasehold_model::network::{Link, Network, Relationship};
 use leasehold_model::pool::Pool;
 use leasehold_proto::types::{FrontendId, LinkId, PoolId, Prefix};
 use smallvec::SmallVec;
@@ -27,6 +28,7 @@ pub(crate) struct Topology {
     network: Arc<Network>,
     /// By position of the link: the relationships that have pools there, in the order of the configuration.
     links: Vec<SmallVec<ServerPools, 1>>,
+    selectors: SelectorIndex,
     /// Relationships in which this frontend is a partner.
     own: Vec<RelationshipAt>,
     pub(crate) classes: ClassIndex,
@@ -69,7 +71,10 @@ impl Topology {
             .map(|link| Audience::new(&network, &link.classes))
             .collect();
 
+        let selectors = network.links.iter().map(|link| link.selectors.as_slice());
+
         Self {
+            selectors: SelectorIndex::new(selectors),
             classes: ClassIndex::new(&network),
             has_caches: network.pools.iter().any(|pool| pool.cache_permille > 0),
             has_renumbering: network
@@ -136,23 +141,7 @@ impl Topology {
     /// The link whose selectors match a relay's fields other than its link-address (SV-153). `relay` is the relay's
     /// own address.
     pub(crate) fn link_by_selector(&self, level: &RelayLevel<'_>, relay: u128) -> Option<LinkAt> {
-        let field_matches = |wanted: &Option<Vec<u8>>, actual: Option<&[u8]>| match wanted {
-            Some(wanted) => actual == Some(wanted.as_slice()),
-            None => true,
-        };
-        let matches = |selector: &LinkSelector| {
-            selector.relay.is_none_or(|wanted| wanted == relay)
-                && field_matches(&selector.relay_id, level.relay_id)
-                && field_matches(&selector.interface_id, level.interface_id)
-                && field_matches(&selector.remote_id, level.remote_id)
-                && field_matches(&selector.subscriber_id, level.subscriber_id)
-        };
-
-        self.network
-            .links
-            .iter()
-            .position(|link| link.selectors.iter().any(matches))
-            .map(LinkAt)
+        self.selectors.find(level, relay)
     }
 
     /// The relationship with this server DUID in which this frontend is a partner (SV-133).

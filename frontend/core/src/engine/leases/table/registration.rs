@@ -163,11 +163,8 @@ impl LeaseTable {
     fn leases_covering(&self, address: u128) -> impl Iterator<Item = u32> {
         let delegated = self
             .network
-            .pools()
-            .filter(|pool| pool.kind == IaKind::Pd)
-            .filter_map(move |pool| {
-                Prefix::containing(address, u32::from(pool.geometry.length_bits())).ok()
-            });
+            .delegated_lengths()
+            .filter_map(move |length| Prefix::containing(address, length.into()).ok());
         let records = std::iter::once(Prefix::address(address)).chain(delegated);
 
         let is_leased = |at: &u32| {
