@@ -287,7 +287,7 @@ pub(super) fn unused_lifetimes(
 /// Warns of links where only routers that support Prefix Exclude (RFC 6603) can get a prefix.
 pub(super) fn excluded_parts(network: &Network, locations: &[Locations], problems: &Problems<'_>) {
     for (pool, location) in network.pools.iter().zip(locations) {
-        let Some(link) = network.link(pool.link).filter(|_| pool.exclude.is_some()) else {
+        let (Some(link), Some(_)) = (network.link(pool.link), pool.exclude) else {
             continue;
         };
 

@@ -5,6 +5,7 @@ use super::command::{Command, CommandBatch};
 use super::outcome::NetworkRefusal;
 use super::rules::network::plan::Plan;
 use super::rules::network::versions::ActiveNetwork;
+use leasehold_proto::v1;
 use std::collections::VecDeque;
 
 /// The plans for the networks of one batch, in the order of its commands.
@@ -40,21 +41,31 @@ impl NetworkPlans {
         }
     }
 
-    /// The plan for the next command with a network.
-    ///
-    /// # Panics
-    /// If `command` has none.
-    pub(super) fn take(
+    pub(super) fn for_network(
         &mut self,
-        command: &Command,
+        network: &v1::Network,
         active: Option<&ActiveNetwork>,
     ) -> Result<Plan, NetworkRefusal> {
-        // An earlier command of the batch may have changed the network.
-        let is_current = self.base_version == active.map(ActiveNetwork::version);
-        let prepared = self.plans.pop_front().filter(|_| is_current);
-        prepared
-            .or_else(|| plan(command, active))
-            .expect("the command has a network")
+        self.take(active)
+            .unwrap_or_else(|| Plan::of_network(network.clone()))
+    }
+
+    pub(super) fn for_difference(
+        &mut self,
+        difference: &v1::NetworkDifference,
+        active: Option<&ActiveNetwork>,
+    ) -> Result<Plan, NetworkRefusal> {
+        self.take(active)
+            .unwrap_or_else(|| Plan::of_difference(active, difference))
+    }
+
+    /// The plan for the next command with a network. `None` if there is none, or an earlier command of the batch has
+    /// changed the network.
+    fn take(&mut self, active: Option<&ActiveNetwork>) -> Option<Result<Plan, NetworkRefusal>> {
+        if self.base_version != active.map(ActiveNetwork::version) {
+            self.plans.clear();
+        }
+        self.plans.pop_front()
     }
 }
 

@@ -43,7 +43,11 @@ impl LeaderClock {
     pub fn resume(machine: &Machine, election: ElectionTimes, now: LocalTime) -> Self {
         // A leader in between, which committed no timestamp, may have been behind the one that did.
         let follows_last_entry = election.first_index.0 == machine.applied().0 + 1;
-        let heard_ago = election.heard_ago.filter(|_| follows_last_entry);
+        let heard_ago = if follows_last_entry {
+            election.heard_ago
+        } else {
+            None
+        };
 
         let applied_ago = now.saturating_since(election.applied_at);
         let idle = heard_ago.map_or_default(|ago| applied_ago.saturating_sub(ago));

@@ -217,7 +217,7 @@ impl Shared {
             {
                 let guard = self.db.lock();
                 let Some(db) = guard.as_ref() else { return };
-                let result = match self.postponable().filter(|_| Instant::now() < next_batch) {
+                let result = match self.postponable(next_batch) {
                     Some(applied) if noted.replace(applied) == Some(applied) => Ok(()),
                     Some(applied) => self.note_applied(db, applied),
                     None => {
@@ -242,11 +242,14 @@ impl Shared {
         }
     }
 
-    /// The last entry of the pending batch, if that is small.
-    fn postponable(&self) -> Option<LogId> {
+    /// The last entry of the pending batch, if that is small and may wait until `next_batch`.
+    fn postponable(&self, next_batch: Instant) -> Option<LogId> {
         let pending = self.pending.lock();
-        let is_small = pending.bytes < SMALL_BATCH_BYTES && !self.is_urgent(&pending);
-        pending.mark.as_ref().filter(|_| is_small)?.applied
+        let is_large = pending.bytes >= SMALL_BATCH_BYTES;
+        if is_large || self.is_urgent(&pending) || Instant::now() >= next_batch {
+            return None;
+        }
+        pending.mark.as_ref()?.applied
     }
 
     fn note_applied(&self, db: &StateDb, applied: LogId) -> Result<(), DiskError> {

@@ -244,14 +244,14 @@ impl Machine {
             Command::JournalBatch { offer, batch } => self.apply_journal_batch(offer, batch, out),
             Command::ApplyNetwork {
                 expected_version,
+                network,
                 about,
-                ..
             } => {
-                let plan = networks.take(command, self.active_network().as_ref());
+                let plan = networks.for_network(network, self.active_network().as_ref());
                 self.apply_network(*expected_version, plan, about, out)
             }
             Command::ChangeNetwork { difference, about } => {
-                let plan = networks.take(command, self.active_network().as_ref());
+                let plan = networks.for_difference(difference, self.active_network().as_ref());
                 self.apply_network(difference.base_version, plan, about, out)
             }
             Command::SaveSource(source) => versions::save_source(&mut self.cluster, source),

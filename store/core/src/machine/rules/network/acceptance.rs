@@ -39,7 +39,7 @@ impl AcceptedNetwork {
 }
 
 /// Fills in a configuration's defaults, and checks that it passes [`Network::accept`]. This is stricter than applying,
-/// which must accept anything that an earlier release logged.
+/// where an entry must have the same outcome in every release.
 ///
 /// # Errors
 /// Lists the problems found.
@@ -56,11 +56,12 @@ pub fn accept_network(
     check_complete(&wire).map_err(invalid)?;
     let network = Network::accept(&wire).map_err(invalid)?;
 
-    let may_send_difference = active.is_some_and(|active| active.format.has_network_differences());
-    let difference = base
-        .as_ref()
-        .filter(|_| may_send_difference)
-        .map(|base| difference::between(base, &wire));
+    let difference = match (active, &base) {
+        (Some(active), Some(base)) if active.format.has_network_differences() => {
+            Some(difference::between(base, &wire))
+        }
+        _ => None,
+    };
     Ok(AcceptedNetwork {
         network: Arc::new(network),
         is_unchanged: base.is_some_and(|base| has_same_effect(base, wire)),

@@ -133,7 +133,11 @@ pub(crate) fn reported_ranges(
     owned: impl Iterator<Item = RangeBlock>,
 ) -> impl Iterator<Item = RangeBlock> {
     let is_complete = has_reported_everything(session);
-    let in_use = session.working_set.as_ref().filter(|_| !is_complete);
+    let in_use = if is_complete {
+        None
+    } else {
+        session.working_set.as_ref()
+    };
 
     let owned = (is_complete || in_use.is_some()).then_some(owned);
     owned
@@ -183,7 +187,7 @@ pub(crate) fn free_ranges(
     out: &mut Applied,
 ) {
     let states = ranges.states(block);
-    let Some(pool) = pools.get(&block.pool()).filter(|_| covers(&states, block)) else {
+    let (Some(pool), true) = (pools.get(&block.pool()), covers(&states, block)) else {
         out.record_violation("a range to free, or its pool, is missing");
         return;
     };
@@ -247,16 +251,30 @@ pub(crate) fn set_closed(
     for (part, state) in states {
         ranges.set(part, RangeState { used, ..state });
 
-        let record = RangeRecord {
-            ranges: part,
-            owner,
-            frontend: Some(session.frontend.clone()),
-            closed,
-            // Only a range's first grant is fresh, which tells the frontend that it holds no leases.
-            fresh: false,
-            replaced: state.replaced,
-        };
-        emit_range(pools, record, out);
+        emit_range(
+            pools,
+            closure_record(part, state, owner, session, closed),
+            out,
+        );
+    }
+}
+
+/// Tells frontends that ranges of a session are closed, or open again.
+pub(crate) fn closure_record(
+    ranges: RangeBlock,
+    state: RangeState,
+    owner: Epoch,
+    session: &Session,
+    closed: bool,
+) -> RangeRecord {
+    RangeRecord {
+        ranges,
+        owner,
+        frontend: Some(session.frontend.clone()),
+        closed,
+        // Only a range's first grant is fresh, which tells the frontend that it holds no leases.
+        fresh: false,
+        replaced: state.replaced,
     }
 }
 

@@ -2,13 +2,13 @@
 
 use crate::evidence::{Context, Verdict, weigh};
 use crate::machine::outcome::Applied;
-use crate::machine::rules::ranges::ownership::emit_range;
+use crate::machine::rules::ranges::ownership::{closure_record, emit_range};
 use crate::machine::tables::{
     Cluster, PoolTable, RangeState, RangeTable, RangeUse, ReservationTable, SessionTable,
 };
 use leasehold_model::host::Access;
 use leasehold_model::pool::Pool;
-use leasehold_model::session::{PreviousSession, RangeRecord};
+use leasehold_model::session::PreviousSession;
 use leasehold_proto::sabotage::{Mechanism, is_off};
 use leasehold_proto::types::{Epoch, FrontendId, LogIndex};
 
@@ -180,14 +180,7 @@ pub(crate) fn set_held_ranges_closed(
                 ranges.set(range, RangeState { used, ..state });
             }
 
-            let record = RangeRecord {
-                ranges: range.into(),
-                owner,
-                frontend: Some(session.frontend.clone()),
-                closed,
-                fresh: false,
-                replaced: state.replaced,
-            };
+            let record = closure_record(range.into(), state, owner, session, closed);
             emit_range(pools, record, out);
         }
     }
