@@ -42,7 +42,7 @@ const ELECTION_TIMEOUT: Duration = Duration::from_secs(8);
 const START_TIMEOUT: Duration = Duration::from_secs(5);
 const ELECTION_PAUSE: Duration = Duration::from_millis(200);
 
-/// In bytes. A configuration can be 8 MiB, and a range list larger.
+/// In bytes. A configuration can be 16 MiB, and a list of pools larger.
 const RESPONSE_LEN_MAX: usize = 64 << 20;
 
 /// A client for the store's admin services.

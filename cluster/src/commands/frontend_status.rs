@@ -23,8 +23,8 @@ use tokio::net::UnixStream;
 
 /// The frontend responds within milliseconds, or drops a stalled request after 2 s.
 const TIMEOUT: Duration = Duration::from_secs(10);
-/// In bytes: enough for tens of thousands of pools.
-const RESPONSE_LEN_MAX: u64 = 16 << 20;
+/// In bytes: enough for the largest network.
+const RESPONSE_LEN_MAX: u64 = 64 << 20;
 
 /// Arguments of `leasehold frontend-status`.
 #[derive(Args, Debug)]

@@ -10,6 +10,7 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use futures::{Stream, StreamExt};
+use leasehold_model::network::SizeLimits;
 use leasehold_model::session::{
     FRONTEND_LEVEL_PREVIOUS_RELEASE, FromStore, Hello, PROTOCOL_VERSION, RefusalReason, Refused,
     ToStore,
@@ -33,8 +34,8 @@ use super::in_flight::{InFlight, StreamPermit};
 use crate::replica::outbound::{Outbound, QueueState, outbound};
 use crate::replica::{Replica, SharedReplica};
 
-/// Maximum size of a frontend's message.
-pub(crate) const MESSAGE_BYTES_MAX: usize = 16 << 20;
+/// Maximum size of a frontend's message. A handover has the network, and its pools from before `[auto]` was expanded.
+pub(crate) const MESSAGE_BYTES_MAX: usize = 2 * SizeLimits::CURRENT.bytes;
 /// How long a frontend may take to send its Hello.
 const HELLO_TIMEOUT: Duration = Duration::from_secs(10);
 /// Reading from a connection pauses while this many of its batches await an outcome.

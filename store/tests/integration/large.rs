@@ -1,4 +1,4 @@
-//! Applies, shows and distributes a configuration close to the 8 MiB limit.
+//! Applies, shows and distributes a configuration close to the 16 MiB limit.
 
 use super::cluster::{Cluster, network};
 use super::frontend::Frontend;
@@ -7,10 +7,10 @@ use prost::Message;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 #[ignore = "suite: system"]
-async fn a_configuration_of_7_mib_is_applied_shown_and_reaches_frontends() {
+async fn a_configuration_of_15_mib_is_applied_shown_and_reaches_frontends() {
     let cluster = Cluster::start(None).await;
     let mut large = network();
-    large.hosts = (0..45_000u32)
+    large.hosts = (0..97_000u32)
         .map(|n| {
             let duid = [&[0, 3, 0, 1][..], &n.to_be_bytes(), &[7; 90]].concat();
             v1::Host {
@@ -21,7 +21,7 @@ async fn a_configuration_of_7_mib_is_applied_shown_and_reaches_frontends() {
         })
         .collect();
     let bytes = large.encoded_len();
-    assert!((7 << 20..8 << 20).contains(&bytes), "{bytes}");
+    assert!((15 << 20..16 << 20).contains(&bytes), "{bytes}");
     let first = cluster.apply_network(large.clone()).await;
     let shown = cluster
         .admin(async |mut a| a.show_network(v1::ShowNetworkRequest::default()).await)
@@ -42,6 +42,6 @@ async fn a_configuration_of_7_mib_is_applied_shown_and_reaches_frontends() {
             f.network.as_ref().is_some_and(|n| n.version == next)
         })
         .await;
-    assert_eq!(frontend.network.as_ref().unwrap().hosts.len(), 44_999);
+    assert_eq!(frontend.network.as_ref().unwrap().hosts.len(), 96_999);
     cluster.stop().await;
 }

@@ -20,7 +20,7 @@ mod limits;
 mod model;
 pub mod names;
 
-pub use check::{ServerIds, stored_pool};
+pub use check::{ServerIds, SizeLimits, stored_pool};
 pub use clients::{Class, ClientTest, LinkSelector};
 pub use defaults::{check_complete, complete, fill_defaults, fill_implicit_defaults};
 pub use error::{Item, NetworkError};

@@ -4,6 +4,8 @@
 //! indexes before an upgrade, and frontends have acted on the outcomes. So a rule asks [`Format`] whether it applies.
 //! Every predicate is true for the entries that this binary writes; the other branch only replays old ones.
 
+use leasehold_model::network::SizeLimits;
+
 /// The version of the command and row encoding, and of the commands' semantics.
 pub const FORMAT_VERSION: u32 = 7;
 
@@ -168,6 +170,18 @@ rules_since! { 7:
     has_range_blocks,
     /// A network can be given as its difference from the active one.
     has_network_differences,
+    /// A network may be as large as [`SizeLimits::CURRENT`], and its previous version is kept whatever their size.
+    allows_large_networks,
+}
+
+impl Format {
+    pub(crate) const fn size_limits(self) -> SizeLimits {
+        if self.allows_large_networks() {
+            SizeLimits::CURRENT
+        } else {
+            SizeLimits::FORMAT_6
+        }
+    }
 }
 
 /// Maximum due leases handled per apply, and maximum leases freed per relationship. While work remains, the leader

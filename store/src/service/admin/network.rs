@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use leasehold_model::host::Host;
 use leasehold_model::lookup::describe_host;
-use leasehold_model::network::{Network, add_frontend};
+use leasehold_model::network::{Network, SizeLimits, add_frontend};
 use leasehold_proto::timers::TimerSettings;
 use leasehold_proto::v1;
 use leasehold_proto_grpc::identity::{Caller, Identity};
@@ -124,7 +124,7 @@ fn describe_displaced(machine: &Machine, new: &Network, moves: &[[Arc<Host>; 2]]
     lines
 }
 
-/// Whether nodes of the previous release would ignore some of a network's settings.
+/// Whether nodes of the previous release would refuse a network, or ignore some of its settings.
 fn has_new_settings(network: &v1::Network) -> bool {
     let of_links = network.links.iter().flat_map(|link| &link.lifetimes);
     let of_pools = network.pools.iter().flat_map(|pool| &pool.lifetimes);
@@ -136,7 +136,8 @@ fn has_new_settings(network: &v1::Network) -> bool {
         .flat_map(|link| &link.names)
         .chain(&network.names);
 
-    network.name_if_sent
+    SizeLimits::FORMAT_6.check(network).is_err()
+        || network.name_if_sent
         || network.name_if_requested
         || names.any(|names| names.update() == v1::NameUpdates::UnlessQualified)
         || lifetimes.any(|table| (table.t1_secs, table.t2_secs) != (0, 0))

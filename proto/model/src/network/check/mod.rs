@@ -14,6 +14,7 @@ mod options;
 mod overlaps;
 mod pools;
 mod relationships;
+mod size;
 mod strict_options;
 mod unusable;
 
@@ -22,6 +23,7 @@ mod tests;
 
 pub use numbering::ServerIds;
 pub use pools::stored_pool;
+pub use size::SizeLimits;
 
 use super::error::{Item, NetworkError};
 use super::model::{Indexes, Network};
@@ -31,15 +33,6 @@ use checker::Checker;
 use leasehold_proto::convert;
 use leasehold_proto::lifetimes::Timing;
 use leasehold_proto::v1;
-use prost::Message;
-
-/// Maximum encoded size of the expanded configuration, which every node stores and every session receives. One eighth
-/// of the largest message that frontends accept.
-const BYTES_MAX: usize = 8 << 20;
-/// Limited because relay data may be compared with every link's selectors.
-const LINKS_MAX: usize = 8192;
-/// Each shard counts as a pool. Limited because every node and frontend tracks ranges per pool.
-const POOLS_MAX: usize = 32_768;
 
 /// Allowed values of the response size limit, measured as an IPv6 packet (SV-113).
 const ANSWER_BYTES: std::ops::RangeInclusive<u16> = 1280..=1500;
@@ -52,12 +45,9 @@ impl TryFrom<v1::Network> for Network {
     /// applied.
     fn try_from(owned: v1::Network) -> Result<Self, Self::Error> {
         let wire = &owned;
-        let mut c = Checker::new(wire);
-        check_size(&mut c, wire);
-        if !c.errors.is_empty() {
-            return Err(c.errors);
-        }
+        SizeLimits::CURRENT.check(wire)?;
 
+        let mut c = Checker::new(wire);
         match Dictionary::new(&wire.definitions) {
             Ok(dictionary) => c.dictionary = dictionary,
             Err(errors) => {
@@ -138,12 +128,9 @@ impl Network {
     /// This is stricter than [`Self::from_wire`]: a release may reject new input that earlier releases accepted, but
     /// must keep running a configuration that is already active.
     pub fn accept(wire: &v1::Network) -> Result<Self, Vec<NetworkError>> {
-        let mut c = Checker::new(wire);
-        check_size(&mut c, wire);
-        if !c.errors.is_empty() {
-            return Err(c.errors);
-        }
+        SizeLimits::CURRENT.check(wire)?;
 
+        let mut c = Checker::new(wire);
         acceptance::check(&mut c, wire);
         let checked = Self::from_wire(wire);
         if let Ok(network) = &checked {
@@ -174,28 +161,6 @@ impl Network {
             names::warnings(self),
         ]
         .concat()
-    }
-}
-
-/// Checks the size of a configuration. If it is too large, nothing else is checked.
-fn check_size(c: &mut Checker, wire: &v1::Network) {
-    let bytes = wire.encoded_len();
-    if bytes > BYTES_MAX {
-        let message = format!(
-            "is {bytes} bytes after automatic settings are expanded; the limit is {BYTES_MAX}"
-        );
-        c.fail(Item::Global, "network", message);
-    }
-    if wire.links.len() > LINKS_MAX {
-        c.fail(
-            Item::Link(LINKS_MAX),
-            "name",
-            format!("too many links (the limit is {LINKS_MAX})"),
-        );
-    }
-    if wire.pools.len() > POOLS_MAX {
-        let message = format!("too many pools and pool shards (the limit is {POOLS_MAX})");
-        c.fail(Item::Pool(POOLS_MAX), "name", message);
     }
 }
 

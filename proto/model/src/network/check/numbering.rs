@@ -3,9 +3,9 @@
 //! The result is that of [`Network::from_wire`] for a configuration that has them, which takes much longer in a large
 //! network. Only the checks that depend on them are repeated, and none if the network has these numbers already.
 
-use super::check_size;
 use super::checker::Checker;
 use super::relationships::check_unique_duid;
+use super::size::SizeLimits;
 use crate::network::error::{Item, NetworkError};
 use crate::network::model::Network;
 use leasehold_proto::types::{Duid, LinkId, PoolId, RelationshipId};
@@ -21,14 +21,18 @@ pub struct ServerIds {
 impl Network {
     /// # Errors
     /// The version makes the configuration too large.
-    pub fn with_version(mut self, version: u64) -> Result<Self, Vec<NetworkError>> {
+    pub fn with_version(
+        mut self,
+        version: u64,
+        limits: SizeLimits,
+    ) -> Result<Self, Vec<NetworkError>> {
         if self.version == version {
             return Ok(self);
         }
 
         self.version = version;
         self.wire.version = version;
-        self.recheck()
+        self.recheck(limits)
     }
 
     /// Gives each link and relationship its id, in file order. `[auto]` must have been expanded.
@@ -39,6 +43,7 @@ impl Network {
         mut self,
         links: &[LinkId],
         servers: &[ServerIds],
+        limits: SizeLimits,
     ) -> Result<Self, Vec<NetworkError>> {
         let link_ids = self.wire.links.iter().map(|link| LinkId(link.id));
         let has_servers = self
@@ -81,14 +86,18 @@ impl Network {
             self.wire.relationships[at].server_duid = server.duid.as_bytes().to_vec();
         }
 
-        self.recheck()
+        self.recheck(limits)
     }
 
     /// Gives each pool its id, in file order.
     ///
     /// # Errors
     /// The ids make the configuration too large.
-    pub fn with_pool_ids(mut self, ids: &[PoolId]) -> Result<Self, Vec<NetworkError>> {
+    pub fn with_pool_ids(
+        mut self,
+        ids: &[PoolId],
+        limits: SizeLimits,
+    ) -> Result<Self, Vec<NetworkError>> {
         let own_ids = self.wire.pools.iter().map(|pool| PoolId(pool.id));
         if own_ids.eq(ids.iter().copied()) {
             return Ok(self);
@@ -106,16 +115,13 @@ impl Network {
         }
         self.indexes.pools = ids.iter().copied().zip(0..).collect();
 
-        self.recheck()
+        self.recheck(limits)
     }
 
-    fn recheck(self) -> Result<Self, Vec<NetworkError>> {
-        let mut c = Checker::new(&self.wire);
-        check_size(&mut c, &self.wire);
-        if !c.errors.is_empty() {
-            return Err(c.errors);
-        }
+    fn recheck(self, limits: SizeLimits) -> Result<Self, Vec<NetworkError>> {
+        limits.check(&self.wire)?;
 
+        let mut c = Checker::new(&self.wire);
         let mut duids = BTreeSet::new();
         for (at, relationship) in self.wire.relationships.iter().enumerate() {
             check_unique_duid(&mut c, Item::Relationship(at), relationship, &mut duids);

@@ -252,7 +252,7 @@ mod tests {
             (v1::IaKind::Pd, first, first, 64)
         };
         let pools = || {
-            (0..super::super::POOLS_MAX as u128)
+            (0..super::super::SizeLimits::CURRENT.pools as u128)
                 .map(delegated)
                 .collect::<Vec<_>>()
         };

@@ -8,6 +8,8 @@ use leasehold_proto::lifetimes::LifetimeHint;
 use leasehold_proto::time::Lifetime;
 use leasehold_proto::v1;
 
+const LIMITS: super::SizeLimits = super::SizeLimits::CURRENT;
+
 pub(super) fn bytes(text: &str) -> Vec<u8> {
     text.parse::<std::net::Ipv6Addr>()
         .unwrap()
@@ -409,11 +411,11 @@ fn item_counts_are_limited() {
         name: "lan".into(),
         ..v1::Link::default()
     };
-    let links = checked(|wire| wire.links = vec![link; super::LINKS_MAX + 1]).unwrap_err();
-    assert_eq!(links, [(Item::Link(super::LINKS_MAX), "name")]);
+    let links = checked(|wire| wire.links = vec![link; LIMITS.links + 1]).unwrap_err();
+    assert_eq!(links, [(Item::Link(LIMITS.links), "name")]);
     let pools =
-        checked(|wire| wire.pools = vec![v1::Pool::default(); super::POOLS_MAX + 1]).unwrap_err();
-    assert_eq!(pools, [(Item::Pool(super::POOLS_MAX), "name")]);
+        checked(|wire| wire.pools = vec![v1::Pool::default(); LIMITS.pools + 1]).unwrap_err();
+    assert_eq!(pools, [(Item::Pool(LIMITS.pools), "name")]);
 }
 
 #[test]
@@ -429,9 +431,9 @@ fn oversized_configuration_is_refused() {
         };
         checked(|wire| wire.classes = vec![class]).map(|_| ())
     };
-    assert_eq!(with(super::BYTES_MAX - 10_000), Ok(()));
+    assert_eq!(with(LIMITS.bytes - 10_000), Ok(()));
     assert_eq!(
-        with(super::BYTES_MAX + 1003),
+        with(LIMITS.bytes + 1003),
         Err(vec![(Item::Global, "network")])
     );
 }
@@ -683,8 +685,8 @@ fn numbering_gives_the_same_network_as_parsing_it_with_its_ids() {
     wire.pools[1].id = 1;
 
     let numbered = unnumbered
-        .with_version(7)
-        .and_then(|network| network.with_link_and_server_ids(&links, &servers))
-        .and_then(|network| network.with_pool_ids(&[PoolId(2), PoolId(1)]));
+        .with_version(7, LIMITS)
+        .and_then(|network| network.with_link_and_server_ids(&links, &servers, LIMITS))
+        .and_then(|network| network.with_pool_ids(&[PoolId(2), PoolId(1)], LIMITS));
     assert_eq!(numbered.unwrap(), Network::from_wire(&wire).unwrap());
 }

@@ -165,7 +165,8 @@ impl Machine {
         let Concrete { network, unchanged } = concrete;
 
         // A configuration that is invalid even without ids must not use up any.
-        let network = network.with_version(version).map_err(invalid)?;
+        let limits = self.cluster.format.size_limits();
+        let network = network.with_version(version, limits).map_err(invalid)?;
         let renumbered = self.fit_hosts(&network)?;
 
         let network = install::number_links_and_relationships(

@@ -166,6 +166,47 @@ fn oldest_versions_are_dropped_beyond_count_or_size_limit() {
     assert!((15 << 20..=16 << 20).contains(&bytes), "{bytes}");
 }
 
+#[test]
+fn the_previous_version_of_a_large_network_is_kept() {
+    let test = v1::ClientTest {
+        field: v1::ClientField::UserClass.into(),
+        values: vec![vec![1; 1000]; 10_000],
+    };
+    let mut large = network();
+    large.classes = vec![v1::Class {
+        name: "large".into(),
+        tests: vec![test],
+        ..Default::default()
+    }];
+
+    let mut fx = Fixture::new();
+    for _ in 0..3 {
+        fx.configure(&large);
+    }
+    assert_eq!(kept(&fx), [3, 4]);
+}
+
+#[test]
+fn more_than_8192_links_need_format_7() {
+    let mut large = network();
+    large.links.extend((0..8192).map(|n| v1::Link {
+        name: format!("vlan{n}"),
+        ..Default::default()
+    }));
+
+    let old = Fixture::in_format(6).configure(&large);
+    let [Outcome::NetworkRefused(refusal)] = &old.outcomes[..] else {
+        panic!("{:?}", old.outcomes);
+    };
+    assert!(
+        refusal.to_string().contains("the limit is 8192"),
+        "{refusal}"
+    );
+
+    let new = Fixture::new().configure(&large);
+    assert!(matches!(new.outcomes[..], [Outcome::NetworkApplied { .. }]));
+}
+
 fn save_source(version: u64, text: String) -> Command {
     Command::SaveSource(v1::NetworkSource {
         version,

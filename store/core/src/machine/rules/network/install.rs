@@ -45,7 +45,7 @@ pub(crate) fn number_links_and_relationships(
     let links = link_ids(cluster, pools, &network, unchanged);
     let servers = server_ids(cluster, sessions, &network);
     network
-        .with_link_and_server_ids(&links, &servers)
+        .with_link_and_server_ids(&links, &servers, cluster.format.size_limits())
         .map_err(invalid)
 }
 
@@ -169,7 +169,9 @@ pub(crate) fn number_pools(
         .into_iter()
         .map(|kept| PoolId(kept.unwrap_or_else(|| cluster.new_id())))
         .collect();
-    numbered.with_pool_ids(&ids).map_err(invalid)
+    numbered
+        .with_pool_ids(&ids, cluster.format.size_limits())
+        .map_err(invalid)
 }
 
 /// The ids of links that have retired pools, by name. A removed link keeps its id while any of them remains.

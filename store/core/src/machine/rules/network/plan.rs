@@ -125,14 +125,17 @@ fn predict(active: &ActiveNetwork, network: Network) -> Option<Plan> {
         let same = old.link_named(&link.name);
         same.map_or_else(|| LinkId(new_id()), |same| same.id)
     }));
-    let network = network.with_version(old.version + 1).ok()?;
-    let network = network.with_link_and_server_ids(&links, &servers).ok()?;
+    let limits = active.format.size_limits();
+    let network = network.with_version(old.version + 1, limits).ok()?;
+    let network = network
+        .with_link_and_server_ids(&links, &servers, limits)
+        .ok()?;
 
     let pools = Vec::from_iter(network.pools.iter().map(|pool| {
         let same = same_start(old, pool);
         same.map_or_else(|| PoolId(new_id()), |same| same.id)
     }));
-    let network = network.with_pool_ids(&pools).ok()?;
+    let network = network.with_pool_ids(&pools, limits).ok()?;
 
     let unchanged = compare(old, &network);
     Some(Plan {

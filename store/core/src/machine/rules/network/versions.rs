@@ -15,7 +15,7 @@ use std::sync::Arc;
 
 const VERSIONS_MAX: usize = 100;
 
-/// Maximum total size of the retained versions. The latest, at most 8 MiB, is always retained.
+/// Maximum total size of the retained versions. The latest two are always retained, so that a change can be rolled back.
 const BYTES_MAX: usize = 16 << 20;
 
 /// Maximum size of one version's source files.
@@ -160,8 +160,10 @@ pub(super) fn encode_version(
 /// Saves the active configuration, dropping the oldest versions beyond the limits. `encoded` saves the time for
 /// [`encode_version`].
 pub(crate) fn save_version(cluster: &mut Cluster, encoded: Option<Bytes>, about: v1::VersionNote) {
-    let Some(active) = ActiveNetwork::of(cluster).filter(|_| cluster.format.keeps_versions())
-    else {
+    if !cluster.format.keeps_versions() {
+        return;
+    }
+    let Some(active) = ActiveNetwork::of(cluster) else {
         return;
     };
 
@@ -175,7 +177,13 @@ pub(crate) fn save_version(cluster: &mut Cluster, encoded: Option<Bytes>, about:
 
     let len = |row: &Arc<v1::VersionRow>| row.encoded_len() - source_len(row);
     let mut bytes: usize = cluster.versions.values().map(len).sum();
-    while cluster.versions.len() > VERSIONS_MAX || (bytes > BYTES_MAX && cluster.versions.len() > 1)
+    let fewest = if cluster.format.allows_large_networks() {
+        2
+    } else {
+        1
+    };
+    while cluster.versions.len() > VERSIONS_MAX
+        || (bytes > BYTES_MAX && cluster.versions.len() > fewest)
     {
         let Some(oldest) = cluster.versions.keys().next().copied() else {
             break;
