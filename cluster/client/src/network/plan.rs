@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use leasehold_common::exit::{ExitKind, Failure};
+use leasehold_common::progress::with_spinner;
 use leasehold_config::parser::{Checked, is_json};
 use leasehold_config::{ConfigError, NetworkConfig, differences, resolve_against};
 use leasehold_model::network::Network;
@@ -11,6 +12,7 @@ use leasehold_proto::v1::{self, VersionOrigin};
 use leasehold_store_core::machine::SOURCE_BYTES_MAX;
 use prost::Message;
 use serde::Deserialize;
+use tokio::task::{JoinHandle, spawn_blocking};
 
 use super::change::{NetworkChange, effects};
 use super::edits::Edits;
@@ -80,6 +82,11 @@ pub struct Plan {
 impl Plan {
     /// Builds the plan without changing anything.
     pub async fn new(access: &StoreAccess, proposal: Proposal<'_>) -> Result<Self, Failure> {
+        let access = &access.sticky();
+        with_spinner("waiting for the store", Self::dry_run(access, proposal)).await
+    }
+
+    async fn dry_run(access: &StoreAccess, proposal: Proposal<'_>) -> Result<Self, Failure> {
         let Proposal {
             file,
             source,
@@ -134,6 +141,8 @@ impl Plan {
         let old_hosts = active.as_ref().map(resolved_hosts).unwrap_or_default();
         let reserved = changed_reservations(&old_hosts, &resolved_hosts(&wanted));
 
+        // In a large network, this takes as long as the dry run.
+        let comparison = active.map(|old| spawn_blocking(move || Comparison::new(old, wanted)));
         let planned = access
             .call(async |mut store| store.apply_network(request.clone()).await)
             .await?;
@@ -160,8 +169,8 @@ impl Plan {
 
         if planned.unchanged {
             plan.change.differences = Some(Vec::new());
-        } else if let Some(old) = active
-            && let Err(warning) = plan.compare(access, old, wanted).await
+        } else if let Some(comparison) = comparison
+            && let Err(warning) = plan.compare(access, comparison).await
         {
             // Only a warning: the store has accepted the file, and its validation is authoritative.
             plan.change.warnings.push(warning);
@@ -180,13 +189,17 @@ impl Plan {
     async fn compare(
         &mut self,
         access: &StoreAccess,
-        active: v1::Network,
-        wanted: v1::Network,
+        comparison: JoinHandle<Result<Comparison, Failure>>,
     ) -> Result<(), String> {
-        let unknown = |error| format!("cannot determine what will change: {error}");
-        let old = require_valid(Network::try_from(active)).map_err(unknown)?;
-        let new = require_valid(resolve_against(old.to_wire(), wanted)).map_err(unknown)?;
-        self.change.differences = Some(differences(&old, &new));
+        let Comparison {
+            old,
+            new,
+            differences,
+        } = comparison
+            .await
+            .unwrap_or_else(|error| Err(Failure::other(error)))
+            .map_err(|error| format!("cannot determine what will change: {error}"))?;
+        self.change.differences = Some(differences);
         self.change.disruptive |= changes_server(&old, &new);
 
         let unserved = unserved::check(access, &old, &new).await.map_err(|error| {
@@ -243,6 +256,25 @@ impl Plan {
             change,
             late_warnings,
             waits,
+        })
+    }
+}
+
+/// The active network and the one that would replace it.
+struct Comparison {
+    old: Network,
+    new: Network,
+    differences: Vec<String>,
+}
+
+impl Comparison {
+    fn new(active: v1::Network, wanted: v1::Network) -> Result<Self, Failure> {
+        let old = require_valid(Network::try_from(active))?;
+        let new = require_valid(resolve_against(old.to_wire(), wanted))?;
+        Ok(Self {
+            differences: differences(&old, &new),
+            old,
+            new,
         })
     }
 }
