@@ -60,6 +60,15 @@ impl GlobalOptions {
         }
     }
 
+    /// How many of a list's first rows are enough for [`Self::render_rows`]. `None` if it needs all.
+    pub(crate) fn rows_needed(&self) -> Option<usize> {
+        if self.filter.is_empty() && self.selection.name().is_none() {
+            self.selection.limit
+        } else {
+            None
+        }
+    }
+
     /// Filters a list and renders it, or the one row that `show` asks for.
     pub(crate) fn render_rows<R: Serialize>(
         &self,

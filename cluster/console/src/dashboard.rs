@@ -10,8 +10,8 @@ use leasehold_proto::v1;
 
 /// The window for rates and latencies, on the frontend's clock.
 const WINDOW_MS: u64 = 5_000;
-/// More than a screen can show.
-const EVENTS_MAX: usize = 200;
+/// How many events or pools a live view keeps, which is more than a screen can show.
+pub(crate) const ROWS_MAX: u16 = 200;
 const RATE_HISTORY_MAX: usize = 500;
 
 /// The store's responses to one poll.
@@ -56,19 +56,28 @@ pub(crate) struct Rates {
 }
 
 impl Snapshot {
-    /// Polls the store, and reads the events that follow `cursor`.
+    /// Polls the store, and reads the events that follow `cursor` and the `fullest` pools, or all for 0.
     pub(crate) async fn fetch(
         access: &StoreAccess,
         cursor: EventCursor,
+        fullest: u16,
     ) -> Result<Self, AdminError> {
-        let cluster = health::Snapshot::fetch_with(access, v1::ListPoolsRequest::default()).await?;
+        let cluster = health::Snapshot::fetch(access, false).await?;
         let findings = health::assess(&cluster);
         let health::Snapshot {
-            status,
-            frontends,
-            pools,
-            ..
+            status, frontends, ..
         } = cluster;
+
+        let request = v1::ListPoolsRequest {
+            // Without a leader, only stale reads can succeed.
+            stale: status.leader.is_empty(),
+            fullest: fullest.into(),
+            ..Default::default()
+        };
+        let pools = access
+            .call(async |mut store| store.list_pools(request.clone()).await)
+            .await?
+            .pools;
 
         let after = if status.cluster_id == cursor.cluster {
             cursor.newest
@@ -109,7 +118,7 @@ impl Dashboard {
         for event in snapshot.events.drain(..) {
             self.events.push_front(event);
         }
-        self.events.truncate(EVENTS_MAX);
+        self.events.truncate(ROWS_MAX.into());
 
         snapshot
             .frontends

@@ -57,7 +57,7 @@ async fn fetch(kind: NameKind, access: &StoreAccess) -> Result<BTreeSet<String>,
             ..Default::default()
         };
         access
-            .call(async |mut store| store.show_network(request).await)
+            .call(async |mut store| store.show_network(request.clone()).await)
             .await
     };
 

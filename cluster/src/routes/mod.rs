@@ -374,7 +374,7 @@ impl<'c> Follower<'c> {
         };
         let call = self
             .access
-            .call(async |mut store| store.show_network(request).await);
+            .call(async |mut store| store.show_network(request.clone()).await);
         let Ok(Ok(network)) = tokio::time::timeout(NETWORK_QUERY_TIMEOUT, call).await else {
             return Ok(());
         };

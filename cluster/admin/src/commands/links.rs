@@ -2,7 +2,7 @@
 
 use comfy_table::Table;
 use leasehold_client::StoreAccess;
-use leasehold_client::links::fetch;
+use leasehold_client::links::{fetch, named};
 use leasehold_client::model::Link;
 use leasehold_client::view::label;
 use leasehold_common::exit::Failure;
@@ -11,7 +11,8 @@ use leasehold_common::table::{dash_if_empty, table};
 use crate::options::GlobalOptions;
 
 pub(super) async fn run(global: &GlobalOptions, access: &StoreAccess) -> Result<String, Failure> {
-    let links = fetch(access, global.stale, global.selection.name()).await?;
+    let selection = global.selection.name().map(|name| named([name]));
+    let links = fetch(access, global.stale, selection).await?;
     let mut links = Vec::from_iter(links.into_values());
     links.sort_by_cached_key(|link| natural_key(&link.name));
     global.render_rows(links, |links| global.layout(&rows(links), usize::MAX))

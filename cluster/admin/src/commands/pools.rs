@@ -41,6 +41,9 @@ pub(super) async fn run(
         link: filter.link.clone().unwrap_or_default(),
         fullest: filter.fullest.unwrap_or_default(),
         short_of_space: filter.short_of_space,
+        limit: global
+            .rows_needed()
+            .map_or(0, |rows| u32::try_from(rows).unwrap_or(0)),
         ..Default::default()
     };
     let mut response = access

@@ -1,13 +1,16 @@
 //! `leasehold ranges`: lists ranges and the frontends that own them.
 
-use leasehold_client::StoreAccess;
 use leasehold_client::selectors::parse_lease;
 use leasehold_client::view::address;
+use leasehold_client::{AdminError, StoreAccess};
 use leasehold_common::exit::Failure;
 use leasehold_common::table::{dash_if_empty, table, text};
 use leasehold_proto::v1;
 
 use crate::options::GlobalOptions;
+
+/// A large site has more ranges than fit in one message.
+const RANGES_PER_CALL: u32 = 10_000;
 
 pub(super) async fn run(
     global: &GlobalOptions,
@@ -26,12 +29,37 @@ pub(super) async fn run(
         first: first
             .map(|first| first.octets().to_vec())
             .unwrap_or_default(),
+        limit: RANGES_PER_CALL,
         ..Default::default()
     };
-    let response = access
-        .call(async |mut store| store.list_ranges(request.clone()).await)
-        .await?;
-    global.render_messages(&response.ranges, format_table)
+
+    let ranges = fetch(access, request, global.rows_needed()).await?;
+    global.render_messages(&ranges, format_table)
+}
+
+/// Reads pages until there are no more, or it has the `needed` ranges.
+async fn fetch(
+    access: &StoreAccess,
+    mut request: v1::ListRangesRequest,
+    needed: Option<usize>,
+) -> Result<Vec<v1::RangeInfo>, AdminError> {
+    let access = access.sticky();
+    let mut ranges = Vec::new();
+    while needed.is_none_or(|needed| ranges.len() < needed) {
+        let response = access
+            .call(async |mut store| store.list_ranges(request.clone()).await)
+            .await?;
+
+        // A page starts with the last pool of the previous one.
+        let mut page = response.ranges;
+        page.retain(|range| range.pool > request.from_name);
+        page.sort_by(|a, b| a.pool.cmp(&b.pool));
+
+        let Some(last) = page.last() else { break };
+        request.from_name.clone_from(&last.pool);
+        ranges.extend(page);
+    }
+    Ok(ranges)
 }
 
 fn format_table(ranges: &[v1::RangeInfo]) -> String {

@@ -54,7 +54,7 @@ async fn accepts_responses_larger_than_4_mib() {
     );
     let request = v1::ShowNetworkRequest::default();
     let shown = access
-        .call(async |mut store| store.show_network(request).await)
+        .call(async |mut store| store.show_network(request.clone()).await)
         .await
         .unwrap();
     assert!(shown.hosts[0].name == name);

@@ -24,6 +24,7 @@ use super::unique_names::UniqueNames;
 use super::warnings::Warning;
 use super::{infoblox, json, names};
 use crate::StoreAccess;
+use crate::network::fetch_part;
 
 /// Maximum file size: 256 bytes for each host that a store can hold.
 const BYTES_MAX: u64 = 1 << 30;
@@ -481,10 +482,7 @@ pub fn value_cell(value: &serde_json::Value) -> String {
 
 /// Builds a [`HostNotation`] with the active network's option definitions.
 pub async fn notation(access: &StoreAccess, stale: bool) -> Result<HostNotation, Failure> {
-    let request = v1::ShowNetworkRequest { stale, version: 0 };
-    let network = access
-        .call(async |mut store| store.show_network(request).await)
-        .await?;
+    let network = fetch_part(access, v1::LinkSelection::default(), stale).await?;
     Ok(HostNotation::new(&network.definitions))
 }
 

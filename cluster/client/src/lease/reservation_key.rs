@@ -9,7 +9,7 @@ use leasehold_proto::v1::search_result::Record;
 use leasehold_store_formats::lease::ClientLease;
 
 use crate::StoreAccess;
-use crate::network::active_network;
+use crate::network::fetch_part;
 
 pub(super) struct ReservationKey {
     /// A host with only a link and identifiers.
@@ -29,7 +29,11 @@ pub(super) async fn key_for(
         ..Default::default()
     };
 
-    let network = active_network(access).await?.unwrap_or_default();
+    let links = v1::LinkSelection {
+        names: vec![lease.link.clone()],
+        ..Default::default()
+    };
+    let network = fetch_part(access, links, false).await?;
     let link = network.links.iter().find(|link| link.name == lease.link);
     let setting = link.map_or("", |link| &link.identify_by);
     let Some(line) = line_of(record, setting) else {

@@ -24,9 +24,13 @@ pub async fn fetch(
     version: u64,
     stale: bool,
 ) -> Result<v1::NetworkSource, AdminError> {
-    let request = v1::ShowNetworkRequest { stale, version };
+    let request = v1::ShowNetworkRequest {
+        stale,
+        version,
+        only: None,
+    };
     access
-        .call(async |mut store| store.show_network_source(request).await)
+        .call(async |mut store| store.show_network_source(request.clone()).await)
         .await
 }
 

@@ -14,9 +14,29 @@ pub async fn fetch_version(
     version: u64,
     stale: bool,
 ) -> Result<v1::Network, AdminError> {
-    let request = v1::ShowNetworkRequest { stale, version };
+    let request = v1::ShowNetworkRequest {
+        stale,
+        version,
+        only: None,
+    };
     access
-        .call(async |mut store| store.show_network(request).await)
+        .call(async |mut store| store.show_network(request.clone()).await)
+        .await
+}
+
+/// Fetches the active configuration with at least some of its links and their pools. It may lack the hosts.
+pub async fn fetch_part(
+    access: &StoreAccess,
+    links: v1::LinkSelection,
+    stale: bool,
+) -> Result<v1::Network, AdminError> {
+    let request = v1::ShowNetworkRequest {
+        stale,
+        version: 0,
+        only: Some(links),
+    };
+    access
+        .call(async |mut store| store.show_network(request.clone()).await)
         .await
 }
 

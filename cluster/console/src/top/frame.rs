@@ -13,7 +13,7 @@ use ratatui::text::Line;
 use ratatui::widgets::{RenderDirection, Sparkline, Widget};
 
 use super::sections::{self, Section};
-use crate::dashboard::Dashboard;
+use crate::dashboard::{Dashboard, ROWS_MAX};
 
 /// Data older than this is flagged as stale.
 const STALE_AFTER: Duration = Duration::from_secs(3);
@@ -150,7 +150,9 @@ fn table(section: &Section, max_rows: usize) -> Vec<Line<'static>> {
     if section.rows.len() > max_rows
         && let Some(last) = header.last_mut()
     {
-        *last = format!("{last}  ({max_rows} of {})", section.rows.len());
+        let count = section.rows.len();
+        let or_more = if count >= ROWS_MAX.into() { "+" } else { "" };
+        *last = format!("{last}  ({max_rows} of {count}{or_more})");
     }
 
     let mut rows = vec![(Style::new().reversed(), header)];

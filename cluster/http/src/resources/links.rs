@@ -1,6 +1,7 @@
 //! Links. Changing one edits the network's source and applies the result like any other file.
 
 use std::borrow::Cow;
+use std::collections::BTreeSet;
 
 use axum::Json;
 use axum::response::IntoResponse;
@@ -9,6 +10,7 @@ use leasehold_client::model::Link;
 use leasehold_client::network::NetworkChange;
 use leasehold_config::parser::check_upload_size;
 use leasehold_config::{edit_link, written_link};
+use leasehold_proto::v1;
 use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
@@ -98,6 +100,8 @@ fn loosen(schema: &mut Value) {
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(default)]
 struct ListQuery {
+    /// Only the links with these names, separated by commas.
+    name: Option<String>,
     /// The maximum number of items.
     limit: Option<u32>,
     /// The previous page's `next_cursor`.
@@ -113,11 +117,25 @@ async fn list(call: Call) -> Result<Json<Page<Link>>, Problem> {
         None => String::new(),
     };
 
-    let mut links = links::fetch(&call.access, query.stale, None)
-        .await?
-        .split_off(&first)
-        .into_values();
-    let items = links.by_ref().take(limit(query.limit)?).collect();
+    let limit = limit(query.limit)?;
+    let selection = match &query.name {
+        Some(names) => links::named(names.split(',')),
+        None => v1::LinkSelection {
+            from_name: first.clone(),
+            // The additional link shows whether there is another page.
+            limit: u32::try_from(limit + 1).unwrap_or(u32::MAX),
+            ..Default::default()
+        },
+    };
+
+    let mut links = links::fetch(&call.access, query.stale, Some(selection.clone())).await?;
+    if query.name.is_some() {
+        let wanted = BTreeSet::from_iter(&selection.names);
+        links.retain(|name, _| wanted.contains(name));
+    }
+
+    let mut links = links.split_off(&first).into_values();
+    let items = links.by_ref().take(limit).collect();
     Ok(Json(Page {
         items,
         next_cursor: links.next().map(|link| cursor(&link.name)),
@@ -126,7 +144,8 @@ async fn list(call: Call) -> Result<Json<Page<Link>>, Problem> {
 
 async fn status(call: Call) -> Result<Json<Link>, Problem> {
     let stale = call.query::<Stale>()?.stale;
-    let mut links = links::fetch(&call.access, stale, Some(call.path())).await?;
+    let selection = links::named([call.path()]);
+    let mut links = links::fetch(&call.access, stale, Some(selection)).await?;
     links
         .remove(&call.path().to_lowercase())
         .map(Json)

@@ -82,6 +82,7 @@ impl ClusterScan {
 
             let request = v1::ListPoolsRequest {
                 stale: true,
+                short_of_space: true,
                 ..Default::default()
             };
             let pools = leader

@@ -39,7 +39,7 @@ pub use outcome::{
 };
 pub use prepared::NetworkPlans;
 pub use replica::hooks::hook_event_type;
-pub use replica::pool_view::{ClosedUntil, PoolFill, PoolShare, PoolView};
+pub use replica::pool_view::{ClosedUntil, PoolCounts, PoolFill, PoolShare, PoolView};
 pub use replica::queries::{RangeStatus, RangeView, SessionView};
 pub use replica::withheld::Withheld;
 pub use replica::{Machine, invariants};

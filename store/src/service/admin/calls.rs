@@ -124,8 +124,8 @@ impl Admin for AdminService {
     async fn show_network(&self, request: Request<ShowNetworkRequest>) -> RpcResult<Network> {
         require_role(&request, &Role::USERS)?;
         self.ensure_current(request.get_ref().stale).await?;
-        self.network_of(request.get_ref().version)
-            .map(Response::new)
+        let ShowNetworkRequest { version, only, .. } = request.get_ref();
+        self.network_of(*version, only.as_ref()).map(Response::new)
     }
 
     async fn show_network_source(

@@ -485,14 +485,21 @@ impl AdminService {
     }
 
     /// Returns the given version of the configuration, or the active one for 0.
-    pub(super) fn network_of(&self, version: u64) -> Result<v1::Network, Status> {
+    pub(super) fn network_of(
+        &self,
+        version: u64,
+        only: Option<&v1::LinkSelection>,
+    ) -> Result<v1::Network, Status> {
         let Some(active) = self.replica.lock().machine.active_network() else {
             let message =
                 "no network configuration has been applied yet: run `leasehold network apply FILE`";
             return Err(Status::not_found(message));
         };
         if version == 0 {
-            return Ok(active.to_written());
+            return Ok(match only {
+                Some(selection) => active.to_written_part(selection),
+                None => active.to_written(),
+            });
         }
 
         let machine = &self.replica.lock().machine;
@@ -505,7 +512,7 @@ impl AdminService {
 
     /// Returns the source of the given version, or of the active one for 0.
     pub(super) fn source_of(&self, version: u64) -> Result<v1::NetworkSource, Status> {
-        self.network_of(version)?;
+        self.network_of(version, Some(&v1::LinkSelection::default()))?;
         let replica = self.replica.lock();
         let machine = &replica.machine;
         let version = if version == 0 {

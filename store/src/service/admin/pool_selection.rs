@@ -1,36 +1,95 @@
 //! Chooses the pools that a request is about, so that only those are examined closely.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
 use leasehold_model::network::auto::configured_name;
 use leasehold_model::pool::Pool;
-use leasehold_proto::lease::LeaseState;
-use leasehold_proto::types::PoolId;
-use leasehold_store_core::machine::PoolView;
+use leasehold_proto::types::{LinkId, PoolId};
+use leasehold_proto::v1;
+use leasehold_store_core::machine::PoolCounts;
 
 use super::view::matches_pool;
 use crate::replica::{Replica, SharedReplica};
 
-/// The pool generations with this name and link, sorted by name and ID. An empty name or link matches all.
-pub(super) fn matching(replica: &SharedReplica, name: &str, link: &str) -> Vec<Arc<Pool>> {
-    let (mut pools, network) = {
-        let machine = &replica.lock().machine;
-        (
-            Vec::from_iter(machine.pools().cloned()),
-            machine.network().cloned(),
-        )
+/// Pools whose counters are read while the lock is held.
+const POOLS_PER_LOCK: usize = 2048;
+
+/// The pool generations that a request is about.
+pub(super) struct Selection {
+    /// Sorted by name and ID.
+    pub(super) pools: Vec<Arc<Pool>>,
+    /// What is in use in the pools with the requested name and links.
+    pub(super) total_in_use: u128,
+}
+
+impl Selection {
+    /// Applies the filters of a request, but not its page.
+    pub(super) async fn of(
+        replica: &SharedReplica,
+        request: &v1::ListPoolsRequest,
+        is_frontend_down: bool,
+    ) -> Self {
+        let mut pools = matching(replica, request, is_frontend_down).await;
+        let total_in_use = pools.iter().map(|(_, usage)| usage.in_use).sum();
+
+        if request.short_of_space {
+            keep_short_of_space(&mut pools);
+        }
+        if request.fullest > 0 {
+            keep_fullest(&mut pools, request.fullest as usize);
+        }
+
+        let mut pools = Vec::from_iter(pools.into_iter().map(|(pool, _)| pool));
+        pools.sort_by(|a, b| a.name.cmp(&b.name));
+        Self {
+            pools,
+            total_in_use,
+        }
+    }
+}
+
+/// The pool generations with the requested name and links, by ID.
+async fn matching(
+    replica: &SharedReplica,
+    request: &v1::ListPoolsRequest,
+    is_frontend_down: bool,
+) -> Vec<(Arc<Pool>, Usage)> {
+    let links = link_ids(&replica.lock(), &request.link);
+    let is_wanted = |pool: &Pool| {
+        (request.name.is_empty() || matches_pool(&pool.name, &request.name))
+            && (request.link.is_empty() || links.contains(&pool.link))
     };
 
-    pools.retain(|pool| name.is_empty() || matches_pool(&pool.name, name));
-    if !link.is_empty() {
-        let mut links = network.iter().flat_map(|network| &network.links);
-        let wanted = links.find(|known| known.name.eq_ignore_ascii_case(link));
-        pools.retain(|pool| wanted.is_some_and(|wanted| wanted.id == pool.link));
-    }
+    let mut found = Vec::new();
+    let mut next = Some(PoolId(0));
+    while let Some(first) = next {
+        tokio::task::yield_now().await;
 
-    pools.sort_by(|a, b| a.name.cmp(&b.name));
-    pools
+        let replica = replica.lock();
+        let mut pools = replica.machine.pools_from(first);
+        for pool in pools.by_ref().take(POOLS_PER_LOCK) {
+            if is_wanted(pool)
+                && let Some(counts) = replica.machine.counts_of_pool(pool.id)
+            {
+                let usage = Usage::of(&replica, pool.id, counts, is_frontend_down);
+                found.push((Arc::clone(pool), usage));
+            }
+        }
+        next = pools.next().map(|pool| pool.id);
+    }
+    found
+}
+
+/// Those of the comma-separated links that exist.
+fn link_ids(replica: &Replica, names: &str) -> BTreeSet<LinkId> {
+    let Some(network) = replica.machine.network() else {
+        return BTreeSet::new();
+    };
+
+    let names = names.to_lowercase();
+    let links = names.split(',').filter_map(|name| network.link_named(name));
+    links.map(|link| link.id).collect()
 }
 
 /// The part of a list that a request asks for. It ends between two pool names.
@@ -67,9 +126,9 @@ impl<'a> Page<'a> {
 }
 
 /// What a pool's counters say about it, without a look at its ranges or leases.
-#[derive(Clone, Copy, Default)]
+#[derive(Clone, Copy)]
 pub(super) struct Usage {
-    pub(super) in_use: u128,
+    in_use: u128,
     slots: u128,
     is_closed: bool,
     /// Closed ranges, a frontend that is down, or the leases alone may leave too little for new clients.
@@ -77,64 +136,58 @@ pub(super) struct Usage {
 }
 
 impl Usage {
-    pub(super) fn of(replica: &Replica, view: &PoolView, is_frontend_down: bool) -> Self {
-        let leases = view
-            .leases
-            .iter()
-            .filter(|(state, _)| !matches!(state, LeaseState::Free | LeaseState::FreeBackup));
-        let leases: u128 = leases.map(|(_, count)| u128::from(*count)).sum();
-        let in_use = leases + replica.full_pools.set_aside(view.id);
-        let at_risk = view.closed + if is_frontend_down { view.granted } else { 0 };
+    pub(super) fn of(
+        replica: &Replica,
+        pool: PoolId,
+        counts: PoolCounts,
+        is_frontend_down: bool,
+    ) -> Self {
+        let in_use = u128::from(counts.leased) + replica.full_pools.set_aside(pool);
+        let at_risk = counts.closed + if is_frontend_down { counts.granted } else { 0 };
 
         Self {
             in_use,
-            slots: view.slots,
-            is_closed: view.closed > 0,
-            is_tight: (at_risk + in_use) * 5 > view.slots * 4,
+            slots: counts.slots,
+            is_closed: counts.closed > 0,
+            is_tight: (at_risk + in_use) * 5 > counts.slots * 4,
         }
     }
 }
 
 /// Keeps all pools of the links on which one has a problem, because the others may stand in for it.
-pub(super) fn keep_short_of_space(pools: &mut Vec<Arc<Pool>>, usage: &BTreeMap<PoolId, Usage>) {
-    let is_short = |pool: &&Arc<Pool>| {
-        usage
-            .get(&pool.id)
-            .is_some_and(|usage| usage.is_closed || usage.is_tight)
-    };
-    let links: BTreeSet<_> = pools
+fn keep_short_of_space(pools: &mut Vec<(Arc<Pool>, Usage)>) {
+    let short = pools
         .iter()
-        .filter(is_short)
-        .map(|pool| pool.link)
-        .collect();
-    pools.retain(|pool| links.contains(&pool.link));
+        .filter(|(_, usage)| usage.is_closed || usage.is_tight);
+    let links: BTreeSet<_> = short.map(|(pool, _)| pool.link).collect();
+    pools.retain(|(pool, _)| links.contains(&pool.link));
 }
 
 /// Keeps all shards and generations of the `count` fullest pools of the network file.
-pub(super) fn keep_fullest(
-    pools: &mut Vec<Arc<Pool>>,
-    usage: &BTreeMap<PoolId, Usage>,
-    count: usize,
-) {
-    let mut sums = BTreeMap::<&str, (u128, u128)>::new();
-    for pool in pools.iter() {
+fn keep_fullest(pools: &mut Vec<(Arc<Pool>, Usage)>, count: usize) {
+    let mut sums = HashMap::<&str, (u128, u128)>::with_capacity(pools.len());
+    for (pool, usage) in pools.iter() {
         let (in_use, slots) = sums.entry(configured_name(&pool.name)).or_default();
         // A retired pool has no slots.
-        if let Some(part) = usage.get(&pool.id).filter(|part| part.slots > 0) {
-            *in_use += part.in_use;
-            *slots += part.slots;
+        if usage.slots > 0 {
+            *in_use += usage.in_use;
+            *slots += usage.slots;
         }
     }
 
-    // Comparing cross products is exact, also for the tiny usage of a /64.
     let mut ranked = Vec::from_iter(sums);
-    ranked.sort_by(|(_, (a_used, a_slots)), (_, (b_used, b_slots))| {
-        (b_used * a_slots.max(&1)).cmp(&(a_used * b_slots.max(&1)))
+    if count >= ranked.len() {
+        return;
+    }
+
+    // Comparing cross products is exact, also for the tiny usage of a /64.
+    ranked.select_nth_unstable_by(count, |(a, (a_used, a_slots)), (b, (b_used, b_slots))| {
+        let by_usage = (b_used * a_slots.max(&1)).cmp(&(a_used * b_slots.max(&1)));
+        by_usage.then_with(|| a.cmp(b))
     });
-    let fullest: BTreeSet<_> = ranked
-        .into_iter()
-        .take(count)
-        .map(|(name, _)| name.to_owned())
+    let fullest: BTreeSet<_> = ranked[..count]
+        .iter()
+        .map(|(name, _)| (*name).to_owned())
         .collect();
-    pools.retain(|pool| fullest.contains(configured_name(&pool.name)));
+    pools.retain(|(pool, _)| fullest.contains(configured_name(&pool.name)));
 }

@@ -1,15 +1,13 @@
 //! Turns the machine's views of pools into the messages of `admin.proto`.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+use std::collections::BTreeSet;
 
-use leasehold_model::pool::Pool;
 use leasehold_proto::lease::LeaseState;
 use leasehold_proto::types::{Epoch, PoolId};
 use leasehold_proto::v1;
 use leasehold_store_core::machine::{Machine, PoolShare, PoolView};
 
-use super::pool_selection::{self, Page, Usage};
+use super::pool_selection::{Page, Selection, Usage};
 use crate::clock;
 use crate::replica::{Replica, SharedReplica};
 
@@ -50,22 +48,16 @@ pub(super) async fn pools(
     request: &v1::ListPoolsRequest,
 ) -> v1::ListPoolsAnswer {
     let down = down_sessions(&replica.lock());
-    let mut selected = pool_selection::matching(replica, &request.name, &request.link);
-    let mut total_in_use = 0;
-    if request.short_of_space || request.fullest > 0 {
-        let usage = usage_of(replica, &selected, !down.is_empty()).await;
-        if request.short_of_space {
-            pool_selection::keep_short_of_space(&mut selected, &usage);
-        }
-        if request.fullest > 0 {
-            pool_selection::keep_fullest(&mut selected, &usage, request.fullest as usize);
-            total_in_use = usage.values().map(|usage| usage.in_use).sum();
-        }
-    }
+    let selection = Selection::of(replica, request, !down.is_empty()).await;
+    let total_in_use = if request.fullest > 0 {
+        selection.total_in_use
+    } else {
+        0
+    };
 
     let mut pools = Vec::new();
     let mut page = Page::new(&request.from_name, request.limit);
-    for chunk in selected.chunks(POOLS_PER_LOCK) {
+    for chunk in selection.pools.chunks(POOLS_PER_LOCK) {
         tokio::task::yield_now().await;
 
         let replica = replica.lock();
@@ -87,24 +79,6 @@ pub(super) async fn pools(
         clock: replica.wall_clock.readings_for(&[u64::MAX]),
         total_in_use: u64::try_from(total_in_use).unwrap_or(u64::MAX),
     }
-}
-
-async fn usage_of(
-    replica: &SharedReplica,
-    pools: &[Arc<Pool>],
-    is_frontend_down: bool,
-) -> BTreeMap<PoolId, Usage> {
-    let mut usage = Vec::with_capacity(pools.len());
-    for chunk in pools.chunks(POOLS_PER_LOCK) {
-        tokio::task::yield_now().await;
-
-        let replica = replica.lock();
-        let views = chunk
-            .iter()
-            .filter_map(|pool| replica.machine.view_of_pool(pool.id));
-        usage.extend(views.map(|view| (view.id, Usage::of(&replica, &view, is_frontend_down))));
-    }
-    BTreeMap::from_iter(usage)
 }
 
 /// A pool with its slots set aside. Given the sessions that are down, it also has its shares and its withheld space.
@@ -136,7 +110,10 @@ pub(crate) fn for_metrics(replica: &Replica, views: &[PoolView]) -> Vec<v1::Pool
     let down = down_sessions(replica);
     let pools = views.iter().map(|view| {
         let is_at_risk = view.closed > 0 || !down.is_empty();
-        let is_tight = is_at_risk && Usage::of(replica, view, !down.is_empty()).is_tight;
+        let is_tight = is_at_risk
+            && (replica.machine.counts_of_pool(view.id)).is_some_and(|counts| {
+                Usage::of(replica, view.id, counts, !down.is_empty()).is_tight
+            });
         listed(replica, view, is_tight.then_some(&down))
     });
     pools.collect()

@@ -7,7 +7,7 @@ use leasehold_proto::{convert, v1};
 use tokio::task::coop::consume_budget;
 use tonic::Status;
 
-use super::pool_selection::{self, Page};
+use super::pool_selection::{Page, Selection};
 use super::{AdminService, errors, view};
 
 impl AdminService {
@@ -20,7 +20,11 @@ impl AdminService {
             .transpose()
             .map_err(|error| Status::invalid_argument(error.to_string()))?;
 
-        let pools = pool_selection::matching(&self.replica, &request.pool, "");
+        let by_name = v1::ListPoolsRequest {
+            name: request.pool.clone(),
+            ..Default::default()
+        };
+        let pools = Selection::of(&self.replica, &by_name, false).await.pools;
         if pools.is_empty() && !request.pool.is_empty() {
             return Err(errors::unknown_pool(
                 self.replica.lock().machine.network(),

@@ -52,16 +52,19 @@ pub(super) fn waits(
 
 /// Whether a host has to wait for a reservation. One that already has the address does not, unless it is unconfirmed.
 pub(super) fn is_pending(machine: &Machine, prefix: Prefix) -> bool {
-    if machine.reservation(prefix).is_some_and(is_unconfirmed) {
+    is_pending_with(machine, prefix, machine.reservation(prefix))
+}
+
+/// Like [`is_pending`], for a caller that has the reservation already.
+fn is_pending_with(machine: &Machine, prefix: Prefix, reservation: Option<&Reservation>) -> bool {
+    if reservation.is_some_and(is_unconfirmed) {
         return true;
     }
     if !machine.is_reservation_waiting(prefix) {
         return false;
     }
 
-    let holder = machine
-        .reservation(prefix)
-        .and_then(|reservation| holder(machine, reservation));
+    let holder = reservation.and_then(|reservation| holder(machine, reservation));
     !holder.is_some_and(|holder| holder.is_host) || machine.contender_for(prefix).is_some()
 }
 
@@ -257,7 +260,11 @@ pub(super) async fn count(replica: &SharedReplica) -> Counts {
             for reservation in machine.reservations_above(after.take()).take(SCAN_LIMIT) {
                 after = Some(reservation.prefix);
                 counts.all += 1;
-                counts.waiting += u64::from(is_pending(machine, reservation.prefix));
+                counts.waiting += u64::from(is_pending_with(
+                    machine,
+                    reservation.prefix,
+                    Some(reservation),
+                ));
                 counts.leased += u64::from(
                     machine
                         .fixed_lease(reservation)

@@ -1,4 +1,4 @@
-//! The store filters and pages the lists of pools and ranges.
+//! The store filters and pages the lists of pools, ranges and links.
 
 use std::time::Duration;
 
@@ -78,6 +78,7 @@ fn pools_and_ranges_are_filtered_and_paged() {
         [["addresses", "prefixes"], small].concat()
     );
     assert_eq!(names("link=small"), small);
+    assert_eq!(names("link=absent,Small"), small);
     assert_eq!(names("link=absent"), [""; 0]);
     assert_eq!(names("short_of_space=true"), small);
     assert_eq!(names("fullest=1"), ["small-addresses"]);
@@ -105,4 +106,58 @@ fn pools_and_ranges_are_filtered_and_paged() {
     assert_eq!(ranges("pool=small-addresses"), ["2001:db8:2::10"]);
     let shown = admin_json(&site.cluster, &["ranges", "show", "2001:db8:2::10"]);
     assert_eq!(shown["pool"], "small-addresses");
+}
+
+#[test]
+fn links_are_selected_by_name_and_paged() {
+    let (_site, api) = start();
+    let all = api.get("/v1/links").expect(200)["items"].take();
+    let names = |query: &str| column(&api, &format!("/v1/links?{query}"), "name");
+
+    assert!(names("").len() > 1);
+    assert_eq!(names("limit=1"), names(""));
+    assert_eq!(names("name=absent"), [""; 0]);
+
+    let small = api.get("/v1/links?name=absent,Small").expect(200)["items"].take();
+    assert_eq!(small.as_array().unwrap().len(), 1);
+    assert_eq!(
+        small[0]["pools"],
+        serde_json::json!(["small-addresses", "small-prefixes"])
+    );
+    assert_eq!(
+        small[0]["pools"],
+        all.as_array().unwrap().last().unwrap()["pools"]
+    );
+}
+
+#[test]
+fn the_ranges_of_a_large_site_are_listed_in_several_calls() {
+    let mut site = Site::start();
+    let mut network = "frontends = [\"fe-a\", \"fe-b\"]\n".to_owned();
+    for link in 1..=150 {
+        network += &format!(
+            "[[link]]\nname = \"vlan{link}\"\nprefixes = [\"2001:db8:2:{link}::/64\"]\n\
+             pool = [{{ prefixes = \"3fff:{link}::/48\", delegated_length = 56 }}]\n"
+        );
+    }
+    let file = site.cluster.layout().dir().join("network.toml");
+    std::fs::write(&file, network).unwrap();
+    site.cluster.apply_network(&file).unwrap();
+    let api = site.client("viewer");
+
+    // The frontends are still filling their reserves.
+    let agree = || {
+        let listed = admin_json(&site.cluster, &["ranges"]);
+        let listed = listed.as_array().unwrap().iter();
+        let mut firsts =
+            Vec::from_iter(listed.map(|range| range["first"].as_str().unwrap().to_owned()));
+        let mut expected = column(&api, "/v1/ranges?limit=10000", "first");
+        firsts.sort();
+        expected.sort();
+        Ok((firsts.len() > 11_000 && firsts == expected).then_some(()))
+    };
+    wait_until("the same ranges as over HTTP", TIMEOUT, agree).unwrap();
+
+    let limited = admin_json(&site.cluster, &["ranges", "--limit", "3"]);
+    assert_eq!(limited.as_array().unwrap().len(), 3);
 }

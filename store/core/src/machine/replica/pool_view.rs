@@ -14,6 +14,7 @@ use crate::machine::rules::ranges::random::has_random_ranges;
 use crate::machine::tables::{PoolState, RangeUse};
 use leasehold_model::network::auto::configured_name;
 use leasehold_model::pool::Pool;
+use leasehold_model::range_block::RangeBlock;
 use leasehold_model::range_map;
 use leasehold_proto::lease::LeaseState;
 use leasehold_proto::time::ClusterTime;
@@ -64,6 +65,16 @@ pub struct PoolView {
     pub leases: Vec<(LeaseState, u64)>,
 }
 
+/// The part of a [`PoolView`] that is cheap enough to read for all pools.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct PoolCounts {
+    pub slots: u128,
+    pub granted: u128,
+    pub closed: u128,
+    /// Lease records that are not free.
+    pub leased: u64,
+}
+
 /// The utilisation of a pool that accepts new clients.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct PoolFill<'m> {
@@ -105,34 +116,64 @@ impl Machine {
             return Vec::new();
         };
 
-        let set_aside = self.slots_set_aside(id);
-        let mut shares: BTreeMap<&FrontendId, PoolShare> = BTreeMap::new();
-        for (range, used) in self.ranges.range(range_map::pool_from(id, 0)) {
-            let RangeUse::Granted(owner) = used.used else {
-                continue;
-            };
-            let Some(session) = self.sessions.get(&owner) else {
-                continue;
-            };
-            let Some((first, last)) = state.pool.geometry.slots_of(range.index) else {
-                continue;
-            };
+        let mut shares = BTreeMap::<&FrontendId, PoolShare>::new();
+        let granted = self.ranges.blocks(range_map::pool_from(id, 0), |range| {
+            matches!(range.used, RangeUse::Granted(_))
+        });
+        for (part, _) in granted.flat_map(|block| self.ranges.parts(block)) {
+            if let Some(frontend) = self.grantee_of(part.first()) {
+                let share = shares.entry(frontend).or_insert_with(|| PoolShare {
+                    frontend: frontend.clone(),
+                    granted: 0,
+                    free: 0,
+                });
+                share.granted += offered_slots(state, part);
+            }
+        }
+        if state.pool.renew_only {
+            return shares.into_values().collect();
+        }
 
-            let slots = (last.min(state.offered_last_slot) + 1).saturating_sub(first);
-            let new = || PoolShare {
-                frontend: session.frontend.clone(),
-                granted: 0,
-                free: 0,
-            };
-            let share = shares.entry(&session.frontend).or_insert_with(new);
-            share.granted += slots;
-            if !state.pool.renew_only {
-                share.free += slots.saturating_sub(
-                    self.leases_in(range) + set_aside.range(first..=last).count() as u64,
-                );
+        for share in shares.values_mut() {
+            share.free = share.granted;
+        }
+        for (index, taken) in self.taken_slots_by_range(state) {
+            let range = RangeId { pool: id, index };
+            if let Some(share) = self.grantee_of(range).and_then(|name| shares.get_mut(name)) {
+                share.free -= taken.min(offered_slots(state, range.into()));
             }
         }
         shares.into_values().collect()
+    }
+
+    /// The frontend whose session owns a range, if that is open.
+    fn grantee_of(&self, range: RangeId) -> Option<&FrontendId> {
+        let RangeUse::Granted(owner) = self.ranges.get(&range)?.used else {
+            return None;
+        };
+        Some(&self.sessions.get(&owner)?.frontend)
+    }
+
+    /// How many slots are leased or set aside in each range that has any, by index.
+    fn taken_slots_by_range(&self, state: &PoolState) -> BTreeMap<u64, u64> {
+        let id = state.pool.id;
+        let geometry = &state.pool.geometry;
+        let leased = self
+            .leases
+            .range(geometry.prefix_at(0)..=geometry.prefix_at(geometry.last_slot()))
+            .filter(|lease| lease.pool == id && lease.state != LeaseState::Free)
+            .filter_map(|lease| geometry.slot_of(lease.prefix));
+
+        let mut counts = BTreeMap::new();
+        for slot in leased.chain(self.slots_set_aside(id)) {
+            *counts.entry(geometry.range_index_of(slot)).or_default() += 1;
+        }
+        counts
+    }
+
+    #[must_use]
+    pub fn counts_of_pool(&self, id: PoolId) -> Option<PoolCounts> {
+        self.pools.get(&id).map(|state| self.pool_counts(state))
     }
 
     /// The utilisation of each pool that accepts new clients.
@@ -191,7 +232,12 @@ impl Machine {
 
     /// All pool generations, by ID.
     pub fn pools(&self) -> impl Iterator<Item = &Arc<Pool>> {
-        self.pools.values().map(|state| &state.pool)
+        self.pools_from(PoolId(0))
+    }
+
+    /// The pool generations with this ID or a higher one.
+    pub fn pools_from(&self, first: PoolId) -> impl Iterator<Item = &Arc<Pool>> {
+        self.pools.range(first..).map(|(_, state)| &state.pool)
     }
 
     /// The pools that are waiting after a restore, by their name in the network file, with the end of their wait.
@@ -299,42 +345,55 @@ impl Machine {
         Some(ClosedUntil { first, last })
     }
 
-    fn pool_view(&self, state: &PoolState) -> PoolView {
+    fn pool_counts(&self, state: &PoolState) -> PoolCounts {
         let id = state.pool.id;
         let ranges = self.ranges.of_pool(id);
         let leases = self.leases.of_pool(id);
         let geometry = &state.pool.geometry;
 
-        // The last range may be shorter than the others.
-        let last = geometry.last_range_index();
-        let missing = ((u128::from(last) + 1) << geometry.range_bits())
-            - (u128::from(geometry.last_slot()) + 1);
-        let last_range = self
-            .ranges
-            .get(&RangeId {
-                pool: id,
-                index: last,
-            })
-            .map(|range| range.used);
-        let slots_of = |ranges: u64, has_last: bool| {
-            (u128::from(ranges) << geometry.range_bits()) - if has_last { missing } else { 0 }
-        };
-        let granted = slots_of(
-            ranges.granted,
-            matches!(last_range, Some(RangeUse::Granted(_))),
-        );
-        let closed = slots_of(
-            ranges.closed.values().sum(),
-            matches!(last_range, Some(RangeUse::Closed(_))),
-        );
-        let closed_until = self.closed_until(state);
+        let slots_of = |ranges: u64| u128::from(ranges) << geometry.range_bits();
+        let mut granted = slots_of(ranges.granted);
+        let mut closed = slots_of(ranges.closed.values().sum());
 
+        // The last range may be shorter than the others.
+        let index = geometry.last_range_index();
+        let missing = slots_of(index) + slots_of(1) - (u128::from(geometry.last_slot()) + 1);
+        if missing > 0 {
+            match self
+                .ranges
+                .get(&RangeId { pool: id, index })
+                .map(|last| last.used)
+            {
+                Some(RangeUse::Granted(_)) => granted -= missing,
+                Some(RangeUse::Closed(_)) => closed -= missing,
+                _ => {}
+            }
+        }
+
+        PoolCounts {
+            slots: match state.retired {
+                Some(_) => 0,
+                None => u128::from(state.offered_last_slot) + 1,
+            },
+            granted,
+            closed,
+            leased: leases.all()
+                - leases.in_state(LeaseState::Free)
+                - leases.in_state(LeaseState::FreeBackup),
+        }
+    }
+
+    fn pool_view(&self, state: &PoolState) -> PoolView {
+        let id = state.pool.id;
+        let leases = self.leases.of_pool(id);
         let retired = state.retired.is_some();
-        let slots = if retired {
-            0
-        } else {
-            u128::from(state.offered_last_slot) + 1
-        };
+        let PoolCounts {
+            slots,
+            granted,
+            closed,
+            ..
+        } = self.pool_counts(state);
+        let closed_until = self.closed_until(state);
 
         let held_until = held_until(&self.cluster, state);
         let span = state.offered_span();
@@ -384,4 +443,19 @@ impl Machine {
             .filter(|l| l.pool == range.pool && l.state != LeaseState::Free);
         u64::try_from(held.count()).unwrap_or(u64::MAX)
     }
+}
+
+/// How many slots of these ranges a pool offers.
+fn offered_slots(state: &PoolState, ranges: RangeBlock) -> u64 {
+    let geometry = &state.pool.geometry;
+    if ranges.last().index < state.last_offered_index() {
+        return ranges.count() << geometry.range_bits();
+    }
+
+    let bounds = ranges
+        .iter()
+        .filter_map(|range| geometry.slots_of(range.index));
+    bounds
+        .map(|(first, last)| (last.min(state.offered_last_slot) + 1).saturating_sub(first))
+        .sum()
 }

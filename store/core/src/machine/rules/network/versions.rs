@@ -7,7 +7,8 @@ use crate::machine::format::Format;
 use crate::machine::outcome::{NetworkRefusal, Outcome};
 use crate::machine::tables::{Cluster, RowKey};
 use bytes::Bytes;
-use leasehold_model::network::{Network, ServerIds};
+use hashbrown::HashSet;
+use leasehold_model::network::{Network, ServerIds, difference};
 use leasehold_proto::v1;
 use prost::Message;
 use std::collections::BTreeMap;
@@ -89,6 +90,49 @@ impl ActiveNetwork {
             None => concrete.clone(),
         }
     }
+
+    /// Like [`Self::to_written`], with only some links and their pools, and without hosts.
+    #[must_use]
+    pub fn to_written_part(&self, selection: &v1::LinkSelection) -> v1::Network {
+        let written = self.written();
+        let names = selected_names(written, selection);
+        let is_selected = |name: &str| names.contains(name);
+
+        let mut part = difference::without_lists(written);
+        let links = written.links.iter().filter(|link| is_selected(&link.name));
+        part.links = links.cloned().collect();
+        let pools = written.pools.iter().filter(|pool| is_selected(&pool.link));
+        part.pools = pools.cloned().collect();
+
+        let pool_names: HashSet<&String> = part.pools.iter().map(|pool| &pool.name).collect();
+        for (own, whole) in part.relationships.iter_mut().zip(&written.relationships) {
+            let pools = whole.pools.iter().filter(|name| pool_names.contains(name));
+            own.pools = pools.cloned().collect();
+        }
+        drop(pool_names);
+
+        match &self.written {
+            Some(_) => with_ids_of(self.concrete.to_wire(), &part),
+            None => part,
+        }
+    }
+}
+
+fn selected_names<'a>(
+    network: &'a v1::Network,
+    selection: &'a v1::LinkSelection,
+) -> HashSet<&'a str> {
+    let all = network.links.iter().map(|link| link.name.as_str());
+    let mut page = Vec::from_iter(all.filter(|name| *name >= selection.from_name.as_str()));
+
+    let limit = selection.limit as usize;
+    if limit < page.len() {
+        page.select_nth_unstable(limit);
+        page.truncate(limit);
+    }
+
+    let named = selection.names.iter().map(String::as_str);
+    named.chain(page).collect()
 }
 
 fn with_ids_of(concrete: &v1::Network, written: &v1::Network) -> v1::Network {
