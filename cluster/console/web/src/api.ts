@@ -67,8 +67,11 @@ export const queryString = (query: Query) =>
   `${new URLSearchParams(Object.entries(query).flatMap(([name, value]) => (value ? [[name, `${value}`]] : [])))}`;
 
 /** Parses JSON for display. Editors use `Response.json` instead, because they must send the text back unchanged. */
-export const parse = (json: string) =>
-  JSON.parse(json, (_, value) => (typeof value === "string" ? visible(value) : value));
+export function parse(json: string) {
+  // A reviver makes parsing several times slower, so use it only if a string may have something to escape.
+  if (visible(json) === json && !/\\[bfru]/.test(json)) return JSON.parse(json);
+  return JSON.parse(json, (_, value) => (typeof value === "string" ? visible(value) : value));
+}
 
 export async function send(method: string, path: string, { query, body, headers, signal, asAnyone }: Options = {}) {
   const unreachable = new Error(

@@ -133,7 +133,7 @@ export interface ConfiguredPool {
 export interface Network {
   link?: { name: string }[];
   pool?: (ConfiguredPool & { name: string })[];
-  relationship?: ({ name: string } & Balancing)[];
+  relationship?: ({ name: string; pools?: string[] } & Balancing)[];
   auto?: Balancing;
   options?: Record<string, unknown>;
   option?: { name: string; code: number; enterprise?: number }[];
@@ -150,8 +150,6 @@ export interface Cluster {
   networkVersion?: number;
   nodes: StoreNode[];
   frontends: Frontend[];
-  /** As of `networkVersion`. Pages that show usage read it with `usePools`. */
-  pools: Pick<Pool, "name" | "link" | "relationship">[];
   /** Newest first. */
   events: ClusterEvent[];
   /** Chart samples, with rates by frontend. */

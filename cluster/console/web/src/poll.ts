@@ -1,7 +1,7 @@
 // Polls the cluster's state, and keeps the recent history that the overview shows.
 import { useEffect, useState } from "react";
 import { connection, get, getAll, isUnavailable, messageOf } from "./api";
-import type { Cluster, ClusterEvent, FrontendInfo, Network, Pool, Status, StoreNode } from "./cluster";
+import type { Cluster, ClusterEvent, FrontendInfo, Network, Status, StoreNode } from "./cluster";
 import { describeFrontend } from "./overview/frontends";
 
 /** Frontends report their counters once a second. */
@@ -29,11 +29,10 @@ async function fetchCluster(last?: Cluster, failure?: string): Promise<Cluster> 
     refusal = messageOf(error);
     return undefined;
   };
-  const [network, nodes, sessions, pools, events = []] = await Promise.all([
+  const [network, nodes, sessions, events = []] = await Promise.all([
     known ?? get<Network>("network", {}, signal).catch(withheld),
     getAll<StoreNode>("nodes", {}, signal),
     getAll<FrontendInfo>("frontends", { latest: true }, signal),
-    (version === old?.networkVersion && old.pools) || getAll<Pool>("pools", {}, signal),
     getAll<ClusterEvent>("events", { after: old?.events[0]?.number }, signal).catch(withheld),
   ]);
   const frontends = sessions
@@ -47,7 +46,6 @@ async function fetchCluster(last?: Cluster, failure?: string): Promise<Cluster> 
     networkVersion: network ? version : old?.networkVersion,
     nodes,
     frontends,
-    pools,
     events: [...events.reverse(), ...(old?.events ?? [])].slice(0, EVENTS_MAX),
     points: old?.points ?? [],
   };

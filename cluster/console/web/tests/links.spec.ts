@@ -1,5 +1,5 @@
-import { expect } from "@playwright/test";
-import { expectUsable, fill, go, press, screenshot, test } from "./fixtures";
+import { expect, type Page } from "@playwright/test";
+import { box, expectUsable, fill, go, press, screenshot, test } from "./fixtures";
 import { NETWORK, type Site } from "./site";
 
 const NUMBERS = Array.from({ length: 200 }, (_, at) => at + 1);
@@ -60,6 +60,88 @@ test("200 links fit a few screens, and can be sorted and filtered", async ({ pag
 
   await page.getByRole("region", { name: "Needs action" }).getByRole("link", { name: "Show link vlan109" }).click();
   await expect(page.getByRole("heading", { name: "Link vlan109" })).toBeVisible();
+});
+
+/** Collects the queries with which the page lists pools from now on. */
+function poolQueries(page: Page): URLSearchParams[] {
+  const queries: URLSearchParams[] = [];
+  page.on("request", (request) => {
+    const { pathname, searchParams } = new URL(request.url());
+    if (pathname === "/v1/pools") queries.push(searchParams);
+  });
+  return queries;
+}
+
+const isForAll = (query: URLSearchParams) =>
+  query.get("limit") === "10000" && !query.has("link") && !query.has("fullest");
+
+test("a large site's pools are listed, sorted and filtered without reading all of them", async ({ page, site }) => {
+  const queries = poolQueries(page);
+  await page.reload();
+  await expect(box(page, "homes")).toContainText("Links: access");
+  await expect(box(page, "visitors")).toContainText("and 196 other links");
+
+  await go(page, "Pools");
+  const names = page.locator("summary strong");
+  const all: string[] = (await site.admin("pools")).map(({ name }: { name: string }) => name);
+  await expect(names).toHaveText(all.slice(0, 50));
+  await names.first().click();
+  await press(page, "Show more pools (203 in total)");
+  await expect(names).toHaveText(all.slice(0, 100));
+  await expect(page.getByRole("link", { name: "Leases of this pool" })).toBeVisible();
+
+  await page.getByLabel("Sort by usage").check();
+  await expect(names.first()).toHaveText(/^vlan109\b/);
+  await expect(names).toHaveCount(100);
+  const filter = page.getByLabel("Pool or link");
+  for (const [text, expected] of [
+    ["LAN10", [109, 10, 100, 101, 102, 103, 104, 105, 106, 107, 108].map((number) => RegExp(`^vlan${number}\\b`))],
+    ["guests", ["guest-addresses"]],
+    ["ss-pre", ["access-prefixes"]],
+  ] as const) {
+    await filter.fill(text);
+    await expect(names).toHaveText(expected);
+  }
+  await filter.fill("no/such pool");
+  await expect(page.getByText("No pools found.")).toBeVisible();
+  await expect(page.getByRole("alert")).toBeHidden();
+  expect(queries.filter(isForAll)).toEqual([]);
+
+  // Too many links match to ask for each.
+  await filter.fill("vlan");
+  await expect(names.first()).toHaveText(/^vlan109\b/);
+  await expect(page.getByRole("button", { name: "Show more pools (200 in total)" })).toBeVisible();
+});
+
+test("the ranges of a pool are read a page at a time", async ({ page, site }) => {
+  await go(page, "Pools");
+  await page.getByText("access-addresses", { exact: true }).click();
+  await press(page, "Show ranges");
+  const ranges = page.getByRole("region", { name: "ranges in access-addresses" }).locator("td:first-child");
+  await expect(ranges).toHaveCount(25);
+  await press(page, "Next");
+  const listed = await site.admin("ranges", "--pool", "access-addresses");
+  await expect(ranges.first()).toContainText(`${listed[25].first} – `);
+});
+
+test("on a large site, the filters suggest links and pools instead of listing all", async ({ page }) => {
+  await go(page, "Leases");
+  const link = page.getByRole("combobox", { name: "Link" });
+  const suggestions = () =>
+    link.evaluate(({ list }: HTMLInputElement) => Array.from(list?.options ?? [], ({ value }) => value));
+  await expect.poll(suggestions).toHaveLength(20);
+  await link.fill("LAN20");
+  await expect.poll(suggestions).toEqual(["vlan20", "vlan200"]);
+  await link.fill("vlan109");
+  await press(page, "Show leases");
+  await expect(page.getByText("240 leases")).toBeVisible();
+  await expect(link).toHaveValue("vlan109");
+  await expectUsable(page);
+
+  await go(page, "Hosts");
+  await page.getByRole("combobox", { name: "On link" }).fill("vlan999");
+  await press(page, "Show hosts");
+  await expect(page.getByRole("alert")).toContainText("vlan999");
 });
 
 test("a link's page shows its leases, hosts and options, and edits end in a review", async ({ page, site }) => {
@@ -124,4 +206,29 @@ test("the lease list has a total, and the charts show what happened before the c
   await go(page, "Overview");
   await expect(page.getByRole("img", { name: /^Replies\/s\. fe-a: max [1-9]/ })).toBeVisible();
   await expect(page.getByRole("img", { name: /in use\. All pools: max 5,/ })).toBeVisible();
+});
+
+test("a retired pool of a large site is found by its name", async ({ page, site }) => {
+  const [{ name }] = await site.admin("pools", "--link", "vlan200");
+  await apply(site, NETWORK + VLANS.slice(0, VLANS.lastIndexOf("[[link]]")));
+  await page.reload();
+  await go(page, "Pools");
+  await page.getByLabel("Pool or link").fill(name);
+  await expect(page.locator("summary")).toHaveText([/retired.*24 still in use/]);
+});
+
+test("pools that `auto` has split are listed with all of their parts", async ({ page, site }) => {
+  const auto = '\n[auto]\nfrontends = ["fe-a", "fe-b"]\nshards = 4\n';
+  const links = NUMBERS.map(
+    (number) => `
+[[link]]
+name = "lab${number}"
+prefixes = ["2001:db8:b:${number}::/64"]
+pool = [{ addresses = "2001:db8:b:${number}::1000/116" }]
+`,
+  );
+  await apply(site, NETWORK + auto + VLANS + links.join(""));
+  await expect(box(page, "auto-3")).toContainText("and 195 other links");
+  await go(page, "Pools");
+  await expect(page.locator("summary", { hasText: "lab" })).toHaveText(Array(47).fill(/ of 4,096$/));
 });

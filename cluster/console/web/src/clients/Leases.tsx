@@ -1,13 +1,12 @@
 import { type SubmitEvent, useState } from "react";
 import { get, type Query, queryString, useLoad } from "../api";
-import { useCluster } from "../cluster";
 import { Choice, Field, valuesOf } from "../components/Form";
 import { ExportButton } from "../components/files";
+import { NameChoice } from "../components/NameChoice";
 import { Problem } from "../components/Problem";
 import { usePage } from "../components/paging";
 import { Table } from "../components/Table";
-import { colons, count, dateTime, naturally, plural } from "../format";
-import { configuredName } from "../pools/usage";
+import { colons, count, dateTime, plural } from "../format";
 import { href } from "../route";
 import { type Lease, LeaseState, ReserveButton, reservationOf } from "./Lease";
 
@@ -15,7 +14,6 @@ const STATES = ["active", "expired", "released", "abandoned", "reset", "pending_
 
 /** `filters` is a query string. */
 export function Leases({ filters }: { filters: string }) {
-  const { network, pools } = useCluster();
   const query = Object.fromEntries(new URLSearchParams(filters));
   const [round, setRound] = useState(0);
   const filter = (event: SubmitEvent<HTMLFormElement>) => {
@@ -24,7 +22,6 @@ export function Leases({ filters }: { filters: string }) {
     if (chosen === filters) setRound(round + 1);
     location.hash = href("leases", chosen);
   };
-  const links = network.link?.map(({ name }) => name).sort(naturally) ?? [];
   return (
     <>
       <div className="row spread">
@@ -32,14 +29,8 @@ export function Leases({ filters }: { filters: string }) {
         <ExportButton path="leases.csv" query={query} />
       </div>
       <form className="fields filters" onSubmit={filter}>
-        <Choice label="Link" name="link" none="All" options={links} chosen={query.link} />
-        <Choice
-          label="Pool"
-          name="pool"
-          none="All"
-          options={pools.map(({ name }) => configuredName(name)).sort(naturally)}
-          chosen={query.pool}
-        />
+        <NameChoice label="Link" kind="link" chosen={query.link} />
+        <NameChoice label="Pool" kind="pool" chosen={query.pool} />
         <Choice label="State" name="state" none="All" options={STATES} chosen={query.state} />
         <Choice label="Kind" name="kind" none="All" options={["na", "pd"]} chosen={query.kind} />
         <Field label="MAC address" name="mac" defaultValue={query.mac} />

@@ -7,11 +7,17 @@ export const ROWS_SHOWN = 25;
 export function useShowMore<T>(items: T[], what: string, step: number): [T[], ReactNode] {
   const [shown, setShown] = useState(step);
   const more = items.length > shown && (
-    <button type="button" onClick={() => setShown(shown * 2)}>
-      {`Show more ${what} (${count(items.length)} in total)`}
-    </button>
+    <ShowMore what={what} total={items.length} onClick={() => setShown(shown * 2)} />
   );
   return [items.slice(0, shown), more];
+}
+
+export function ShowMore({ what, total, onClick }: { what: string; total: number; onClick: () => void }) {
+  return (
+    <button type="button" onClick={onClick}>
+      {`Show more ${what} (${count(total)} in total)`}
+    </button>
+  );
 }
 
 export interface Order {

@@ -1,14 +1,14 @@
 import { type SubmitEvent, useState } from "react";
 import { call, type Query, queryString, send } from "../api";
 import { matchText } from "../clients/match";
-import { useCluster } from "../cluster";
 import { ActionButton, Button, useActions } from "../components/Action";
 import { Choice, Field, valuesOf } from "../components/Form";
 import { ExportButton } from "../components/files";
+import { NameChoice } from "../components/NameChoice";
 import { Problem } from "../components/Problem";
 import { usePage } from "../components/paging";
 import { Table } from "../components/Table";
-import { naturally, words } from "../format";
+import { words } from "../format";
 import { href } from "../route";
 import { usePermissions } from "../session";
 import { type Host, hostAction, hostPath, labelOf, removeAction, reservedOf, settingsOf } from "./form";
@@ -30,10 +30,6 @@ export function Hosts({ filters }: { filters: string }) {
   const query = Object.fromEntries(new URLSearchParams(filters));
   const [changes, setChanges] = useState(0);
   const reload = () => setChanges((changes) => changes + 1);
-  const links =
-    useCluster()
-      .network.link?.map(({ name }) => name)
-      .sort(naturally) ?? [];
   const filter = (event: SubmitEvent<HTMLFormElement>) => {
     event.preventDefault();
     const chosen = queryString(valuesOf(event.currentTarget));
@@ -51,7 +47,7 @@ export function Hosts({ filters }: { filters: string }) {
         </div>
       </div>
       <form className="fields filters" onSubmit={filter}>
-        <Choice label="On link" name="link" none="All" options={links} chosen={query.link} />
+        <NameChoice label="On link" kind="link" chosen={query.link} />
         <Choice
           label="Source"
           name="source"

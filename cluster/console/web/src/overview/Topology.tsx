@@ -1,11 +1,11 @@
 // Three-column cluster diagram. Everything that the lines show also appears as text in the boxes.
-import type { ReactNode } from "react";
+import { type ReactNode, useMemo } from "react";
 import { call } from "../api";
 import { type Frontend, type StoreNode, useCluster } from "../cluster";
 import { ActionButton } from "../components/Action";
 import { useShowMore } from "../components/Table";
 import { count, duration, latency, plural, rate } from "../format";
-import { dutiesOf, servedAloneBy } from "./duties";
+import { dutiesOf, linksByRelationship, servedAloneBy } from "./duties";
 import { type Line, Lines } from "./Lines";
 
 const LINKS_SHOWN = 5;
@@ -13,11 +13,12 @@ const TRANSFER_ATTEMPTS = 30;
 
 export function Topology() {
   const cluster = useCluster();
-  const { status, nodes, frontends, pools, problem } = cluster;
+  const { status, nodes, frontends, network, problem } = cluster;
+  const linksOf = useMemo(() => linksByRelationship(network), [network]);
   const alarmsFirst = status.relationships.toSorted((a, b) => +(a.state === "NORMAL") - +(b.state === "NORMAL"));
   const [shown, more] = useShowMore(alarmsFirst, "relationships", 8);
   const pairs = shown.map((pair) => {
-    const links = [...new Set(pools.flatMap((pool) => (pool.relationship === pair.name && pool.link) || []))];
+    const links = linksOf(pair.name);
     return { ...pair, links, duties: dutiesOf(pair, links, cluster) };
   });
   const leader = problem ? undefined : nodes.find((node) => node.role === "leader");

@@ -1,5 +1,5 @@
 // Which frontend serves each relationship's clients, according to the store leader.
-import { type Cluster, type Frontend, isServing, type Relationship } from "../cluster";
+import { type Cluster, type Frontend, isServing, type Network, type Relationship } from "../cluster";
 
 export interface Duty {
   frontend: string;
@@ -18,6 +18,16 @@ export function servedAloneBy(name: string, { frontends, status }: Cluster): str
         (primary === name || secondary === name) && !others.some((other) => other === primary || other === secondary),
     )
     .map((pair) => pair.name);
+}
+
+/** Returns a function that gives the links of a relationship's pools. */
+export function linksByRelationship(network: Network): (name: string) => string[] {
+  const owners = new Map(network.relationship?.flatMap(({ name, pools = [] }) => pools.map((pool) => [pool, name])));
+  const links = new Map<string | undefined, Set<string>>(network.relationship?.map(({ name }) => [name, new Set()]));
+  // The relationships that `auto` creates share all pools that no other lists.
+  links.set(undefined, new Set());
+  for (const { name, link } of network.pool ?? []) if (link) links.get(owners.get(name))?.add(link);
+  return (name) => [...(links.get(name) ?? links.get(undefined) ?? [])];
 }
 
 /** `links` are those of the relationship's pools. */

@@ -1,21 +1,17 @@
 import { useState } from "react";
 import { activeIn } from "../cluster";
 import { Problem } from "../components/Problem";
-import { Facts, useShowMore } from "../components/Table";
-import { count, duration, isTime, msUntil, naturally } from "../format";
+import { Facts, ShowMore } from "../components/Table";
+import { count, duration, isTime, msUntil } from "../format";
 import { href, leasesHref } from "../route";
 import { Ranges } from "./Ranges";
-import { fullestFirst, inUse, type MergedPool, NEARLY_FULL, usage } from "./usage";
-import { usePools } from "./usePools";
+import { inUse, type MergedPool, NEARLY_FULL, usage } from "./usage";
+import { usePoolList } from "./usePoolList";
 
 export function Pools({ opened }: { opened: string }) {
-  const { pools: loaded, error } = usePools();
-  const pools = loaded?.toSorted((a, b) => naturally(a.name, b.name)) ?? [];
   const [filter, setFilter] = useState(opened);
   const [sortByUsage, setSortByUsage] = useState(false);
-  const wanted = filter.trim().toLowerCase();
-  const matching = pools.filter((pool) => `${pool.name} ${pool.link ?? ""}`.toLowerCase().includes(wanted));
-  const [shown, more] = useShowMore(sortByUsage ? fullestFirst(matching) : matching, "pools", 50);
+  const { pools, total, error, showMore } = usePoolList(filter, sortByUsage);
   return (
     <>
       <h1>Pools</h1>
@@ -40,11 +36,11 @@ export function Pools({ opened }: { opened: string }) {
         </ul>
       </div>
       <Problem>{error}</Problem>
-      {loaded && shown.length === 0 && <p className="quiet">No pools found.</p>}
-      {shown.map((pool) => (
+      {pools?.length === 0 && <p className="quiet">No pools found.</p>}
+      {pools?.map((pool) => (
         <PoolCard key={`${pool.name} ${pool.retired}`} pool={pool} defaultOpen={pool.name === opened} />
       ))}
-      {more}
+      {pools && total > pools.length && <ShowMore what="pools" total={total} onClick={showMore} />}
     </>
   );
 }

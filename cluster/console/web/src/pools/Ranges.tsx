@@ -1,6 +1,6 @@
 import { bitsOf } from "../address";
-import { getAll, useLoad } from "../api";
 import { Problem } from "../components/Problem";
+import { usePage } from "../components/paging";
 import { Table } from "../components/Table";
 import { count } from "../format";
 
@@ -22,11 +22,7 @@ const withSlots = (range: Range) => ({
 });
 
 export function Ranges({ pool }: { pool: string }) {
-  const { data: ranges, error } = useLoad(
-    (signal) => getAll<Range>("ranges", { pool }, signal),
-    pool,
-    POLL_INTERVAL_MS,
-  );
+  const { items: ranges, error, buttons } = usePage<Range>("ranges", [{ pool }], POLL_INTERVAL_MS);
   const row = ({ first, last, length_bits, state, frontend, leases, slots }: ReturnType<typeof withSlots>) => [
     <code key="range">{`${first === last ? first : `${first} – ${last}`}${length_bits < 128 ? ` (/${length_bits} prefixes)` : ""}`}</code>,
     <span key="state" className={`tag ${state === "closed" ? "warn" : state === "granted" ? "good" : ""}`}>
@@ -44,6 +40,7 @@ export function Ranges({ pool }: { pool: string }) {
       <Problem>{error}</Problem>
       {ranges?.length === 0 && <p className="quiet">No ranges have been granted yet.</p>}
       {ranges?.[0] && <Table what={`ranges in ${pool}`} head={head} rows={ranges.map(withSlots).map(row)} />}
+      {buttons}
     </>
   );
 }

@@ -3,13 +3,11 @@ import type { Pool } from "../cluster";
 import { mergePools } from "./usage";
 
 const POLL_INTERVAL_MS = 1000;
-/** A site can have thousands of pools. */
-const POLL_ALL_INTERVAL_MS = 3000;
 
-/** Polls the pools of a link, or else all pools. */
-export function usePools(link?: string) {
+/** Polls the pools of a link. */
+export function usePools(link: string) {
   const load = async (signal: AbortSignal) => mergePools(await getAll<Pool>("pools", { link }, signal));
-  const { data, error } = useLoad(load, link, link ? POLL_INTERVAL_MS : POLL_ALL_INTERVAL_MS);
+  const { data, error } = useLoad(load, link, POLL_INTERVAL_MS);
   return { pools: data, error };
 }
 
