@@ -131,7 +131,7 @@ export interface ConfiguredPool {
 
 /** The active configuration, with the keys of the network file. */
 export interface Network {
-  link?: { name: string }[];
+  link?: { name: string; prefixes?: string[] }[];
   pool?: (ConfiguredPool & { name: string })[];
   relationship?: ({ name: string; pools?: string[] } & Balancing)[];
   auto?: Balancing;

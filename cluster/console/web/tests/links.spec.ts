@@ -232,3 +232,34 @@ pool = [{ addresses = "2001:db8:b:${number}::1000/116" }]
   await go(page, "Pools");
   await expect(page.locator("summary", { hasText: "lab" })).toHaveText(Array(47).fill(/ of 4,096$/));
 });
+
+test("of many links, only those that are shown are read", async ({ page, site }) => {
+  const rooms = Array.from({ length: 400 }, (_, at) => `room${at + 1}`);
+  const links = rooms.map((name, at) => `\n[[link]]\nname = "${name}"\nprefixes = ["2001:db8:c:${at}::/64"]\n`);
+  await apply(site, NETWORK + VLANS + links.join(""));
+  await page.reload();
+  const asked: (string | null)[] = [];
+  page.on("request", (request) => {
+    const { pathname, searchParams } = new URL(request.url());
+    if (pathname === "/v1/links") asked.push(searchParams.get("name"));
+  });
+
+  await go(page, "Links");
+  const names = page.locator("td:first-child");
+  await expect(names).toHaveText(["access", "guests", ...rooms.slice(0, 98)]);
+  await press(page, "Show more links (602 in total)");
+  await expect(names).toHaveCount(200);
+  await press(page, "Link");
+  await expect(names.first()).toHaveText("vlan200");
+  await expect(page.getByRole("button", { name: "Link", exact: true })).toBeFocused();
+  const filter = page.getByRole("searchbox", { name: "Name or address" });
+  await filter.fill("vlan10");
+  await expect(names).toHaveCount(11);
+  await press(page, "Usage");
+  await expect(names.first()).toHaveText("vlan109");
+  expect(asked).not.toContain(null);
+
+  await filter.fill("");
+  await expect(names).toHaveCount(200);
+  await expect(names.first()).toHaveText("vlan109");
+});

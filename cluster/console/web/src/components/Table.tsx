@@ -5,9 +5,10 @@ export const ROWS_SHOWN = 25;
 
 /** The first items of a list that may be long, and a button for more. */
 export function useShowMore<T>(items: T[], what: string, step: number): [T[], ReactNode] {
-  const [shown, setShown] = useState(step);
+  const [steps, setSteps] = useState(1);
+  const shown = step * steps;
   const more = items.length > shown && (
-    <ShowMore what={what} total={items.length} onClick={() => setShown(shown * 2)} />
+    <ShowMore what={what} total={items.length} onClick={() => setSteps(steps * 2)} />
   );
   return [items.slice(0, shown), more];
 }

@@ -1,41 +1,15 @@
 import { useMemo, useState } from "react";
-import { overlap, spanOf } from "../address";
-import { getAll, useLoad } from "../api";
-import { type ConfiguredPool, useCluster } from "../cluster";
 import { Problem } from "../components/Problem";
-import { type Order, Table } from "../components/Table";
-import { count, naturally, plural } from "../format";
+import { type Order, ShowMore, Table } from "../components/Table";
+import { count, plural } from "../format";
 import { Health } from "../overview/Health";
 import { NEARLY_FULL } from "../pools/usage";
 import { href } from "../route";
 import { AddLink } from "./forms";
-import { LinkState, type LinkStatus, POLL_INTERVAL_MS, poolText, TONES } from "./state";
+import { LinkState, poolText } from "./state";
+import { BY_STATUS, type Row, useLinkList } from "./useLinkList";
 
-type Row = LinkStatus & { configured: ConfiguredPool[] };
-
-const extent = ({ addresses, prefixes }: ConfiguredPool) => addresses ?? prefixes ?? "";
-const byAddress = (a = "", b = "") => Number((spanOf(a)?.[0] ?? 0n) - (spanOf(b)?.[0] ?? 0n));
-
-const COLUMNS: Record<string, (a: Row, b: Row) => number> = {
-  Link: (a, b) => naturally(a.name, b.name),
-  State: (a, b) => Object.keys(TONES).indexOf(a.state) - Object.keys(TONES).indexOf(b.state),
-  Usage: (a, b) => a.usage_percent - b.usage_percent,
-  "In use": (a, b) => a.in_use - b.in_use,
-  Prefixes: (a, b) => byAddress(a.prefixes[0], b.prefixes[0]),
-  Pools: (a, b) => byAddress(extent(a.configured[0] ?? {}), extent(b.configured[0] ?? {})),
-};
-const WORST_FIRST = ["State", "Usage", "In use"];
-const LINKS_SHOWN = 500;
-
-/** Matches part of a name or prefix, or an address or prefix that overlaps the link or its pools. */
-function matching(links: Row[], filter: string): Row[] {
-  const [text, span] = [filter.trim().toLowerCase(), spanOf(filter.trim())];
-  return links.filter(({ name, prefixes, pools, configured }) => {
-    const extents = [...prefixes, ...configured.map(extent)];
-    if (span && extents.some((extent) => overlap(spanOf(extent), span))) return true;
-    return [name, ...pools, ...extents].some((known) => known.includes(text));
-  });
-}
+const COLUMNS = ["Link", "State", "Usage", "In use", "Prefixes", "Pools"];
 
 const cells = ({ name, state, usage_percent, in_use, prefixes, configured }: Row) => [
   <a key="name" className="short" href={href("link", name)}>
@@ -56,21 +30,12 @@ const cells = ({ name, state, usage_percent, in_use, prefixes, configured }: Row
 ];
 
 export function Links() {
-  const { network, status } = useCluster();
-  const load = (signal: AbortSignal) => getAll<LinkStatus>("links", {}, signal);
-  const { data, error } = useLoad(load, status.network_version, POLL_INTERVAL_MS);
   const [filter, setFilter] = useState("");
   const [order, setOrder] = useState<Order>({ column: "Link", isDescending: false });
-  const rows = useMemo(() => {
-    const pools = new Map(network.pool?.map((pool) => [pool.name, pool]));
-    const all = data?.map((link) => ({ ...link, configured: link.pools.flatMap((name) => pools.get(name) ?? []) }));
-    const compare = (a: Row, b: Row) => (order.isDescending ? -1 : 1) * (COLUMNS[order.column]?.(a, b) ?? 0);
-    return matching(all ?? [], filter)
-      .sort((a, b) => compare(a, b) || naturally(a.name, b.name))
-      .map(cells);
-  }, [data, network, filter, order]);
+  const { links, matches, total, error, showMore } = useLinkList(filter, order);
+  const rows = useMemo(() => links?.map(cells), [links]);
   const onSort = (column: string) =>
-    setOrder({ column, isDescending: column === order.column ? !order.isDescending : WORST_FIRST.includes(column) });
+    setOrder({ column, isDescending: column === order.column ? !order.isDescending : column in BY_STATUS });
   return (
     <>
       <div className="row spread">
@@ -91,19 +56,20 @@ export function Links() {
             />
           </label>
           <p className="quiet" role="status">
-            {data && `${rows.length < data.length ? `${count(rows.length)} of ` : ""}${plural(data.length, "link")}`}
+            {rows && `${matches < total ? `${count(matches)} of ` : ""}${plural(total, "link")}`}
           </p>
         </div>
-        {rows.length > 0 && (
+        {rows?.[0] && (
           <Table
             what="links"
             className="dense"
-            head={Object.keys(COLUMNS)}
+            head={COLUMNS}
             rows={rows}
-            rowsShown={LINKS_SHOWN}
+            rowsShown={rows.length}
             sorting={{ order, onSort }}
           />
         )}
+        {rows?.[0] && rows.length < matches && <ShowMore what="links" total={matches} onClick={showMore} />}
       </div>
     </>
   );

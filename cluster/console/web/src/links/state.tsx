@@ -20,7 +20,7 @@ export const TONES: Record<string, string> = {
   down: "bad",
 };
 
-/** Reading the links makes the store describe all pools, so they are polled less often than the status. */
+/** Reading the links makes the store describe their pools, so they are polled less often than the status. */
 export const POLL_INTERVAL_MS = 3000;
 
 export const poolText = ({ addresses, prefixes, delegated_length }: ConfiguredPool) =>

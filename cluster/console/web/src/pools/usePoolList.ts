@@ -1,17 +1,17 @@
 // The list on the Pools page. On a large site, it asks only for the pools that are shown.
-import { useEffect, useMemo, useState } from "react";
+import { useMemo, useState } from "react";
 import { get, getAll, type Page, problemOf, useLoad } from "../api";
 import { type Pool, useCluster } from "../cluster";
 import { naturally } from "../format";
+import { useSettled } from "../typing";
 import { configuredName, fullestFirst, mergePools } from "./usage";
 
 const POLL_INTERVAL_MS = 3000;
 const POOLS_SHOWN = 50;
 /** Up to this many pools are read in full, which also allows listing them in natural order. */
 const SMALL_SITE_MAX = 200;
-/** Each link takes a request, and the store limits their rate. */
-const LINKS_MAX = 60;
-const TYPING_PAUSE_MS = 250;
+/** Limits the length of a URL. */
+const LINKS_MAX = 100;
 
 type Named = { name: string; link?: string | null };
 
@@ -33,11 +33,11 @@ async function firstPools(shown: number, signal: AbortSignal): Promise<Pool[]> {
   return pools;
 }
 
-/** Reads a superset of the `needed` pools. The store filters only by a whole link or pool name. */
+/** Reads a superset of the `needed` pools. The store filters only by whole names. */
 async function poolsFor(needed: Named[], wanted: string, signal: AbortSignal): Promise<Pool[]> {
   const links = [...new Set(needed.map(({ link }) => link))];
   if (links.length > LINKS_MAX) return getAll("pools", {}, signal);
-  if (links.length > 0) return (await Promise.all(links.map((link) => getAll<Pool>("pools", { link }, signal)))).flat();
+  if (links.length > 0) return getAll("pools", { link: links.join() }, signal);
 
   // A retired pool is no longer in the network.
   try {
@@ -46,16 +46,6 @@ async function poolsFor(needed: Named[], wanted: string, signal: AbortSignal): P
     if (problemOf(error)?.status === 404) return [];
     throw error;
   }
-}
-
-/** Follows `text` once it has stopped changing. */
-function useSettled(text: string): string {
-  const [settled, setSettled] = useState(text);
-  useEffect(() => {
-    const timer = setTimeout(setSettled, TYPING_PAUSE_MS, text);
-    return () => clearTimeout(timer);
-  }, [text]);
-  return settled;
 }
 
 /** Polls the first pools whose name or link contains `filter`. */
