@@ -1,0 +1,6 @@
+- name: Deploy Leasehold
+  hosts: leasehold
+  become: true
+  gather_facts: false
+  roles:
+    - leasehold
