@@ -105,6 +105,10 @@ package-test: package-binary ## install, upgrade and remove them under systemd (
 	@$(SETUP) package-test
 	scripts/package/test.sh "$(PACKED)" $(PACKAGE_TEST_ARGS)
 
+ansible-test: package-binary ## run the Ansible role under systemd: install, upgrade under load, replace a machine (root)
+	@$(SETUP) ansible-test
+	scripts/package/ansible-test.sh "$(PACKED)" $(ANSIBLE_TEST_ARGS)
+
 ##@ Releases
 
 release-check: ## lint, advisories and every suite; a second run resumes (root)
@@ -119,6 +123,10 @@ dist: package-binary ## all three packages and SHA256SUMS, in dist/ (TAG=vX.Y.Z 
 	@$(SETUP) deb
 	@$(SETUP) rpm
 	scripts/package/dist.sh "$(PACKED)" "$(DIST)" "$$TAG"
+
+apt-repository: ## a signed APT repository of dist/*.deb, in dist/apt (GPG_KEY=FINGERPRINT)
+	@$(SETUP) apt-repository
+	scripts/package/apt-repository.sh "$(DIST)" "$$GPG_KEY"
 
 ##@ Parts of the long suites, for longer or repeated runs
 

@@ -27,6 +27,18 @@ jobs:
       - run: make dist
         env:
           TAG: ${{ github.ref_name }}
+      - name: Build the signed APT repository
+        if: vars.APT_SIGNING_FINGERPRINT != ''
+        run: |
+          export GNUPGHOME=$(mktemp -d)
+          trap 'gpgconf --kill gpg-agent; rm -rf "$GNUPGHOME"' EXIT
+          scripts/build/setup.sh apt-repository
+          printenv APT_SIGNING_KEY | gpg --batch --import
+          make apt-repository
+        env:
+          GPG_KEY: ${{ vars.APT_SIGNING_FINGERPRINT }}
+          # The secret key in ASCII armour, without a passphrase.
+          APT_SIGNING_KEY: ${{ secrets.APT_SIGNING_KEY }}
       - uses: actions/upload-artifact@v4
         with:
           name: leasehold-${{ github.ref_name }}

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Installs the system packages for building and for the given task. Without root or sudo, prints the command to run.
-# Usage: scripts/build/setup.sh [missing] [namespaces | guest | interop | console | browser | bench | migration | deb | rpm | package-test]; `missing` only lists them.
+# Usage: scripts/build/setup.sh [missing] [namespaces | guest | interop | console | browser | bench | migration | deb | rpm | package-test |
+#     ansible-test | apt-repository]; `missing` only lists them.
 set -euo pipefail
 list_only=false
 if [ "${1:-}" = missing ]; then list_only=true; shift; fi
@@ -76,25 +77,33 @@ if [ "${1:-}" = migration ]; then
     need mariadb-server-core "test -x /usr/sbin/mariadbd"
     need mariadb-client "command -v mariadb"
 fi
-if [ "${1:-}" = deb ] || [ "${1:-}" = package-test ]; then
+if [[ ${1:-} =~ ^(deb|package-test|ansible-test)$ ]]; then
     need build-essential "dpkg-query -W -f '\${Status}' build-essential | grep 'ok installed'"
     need debhelper "command -v dh"
 fi
 case ${1:-} in rpm | package-test) need rpm "command -v rpmbuild" ;; esac
-if [ "${1:-}" = package-test ]; then
+if [ "${1:-}" = apt-repository ] || [ "${1:-}" = ansible-test ]; then
+    need apt-utils "command -v apt-ftparchive"
+    need gpg "command -v gpg"
+    need gpg-agent "command -v gpg-agent"
+fi
+if [ "${1:-}" = package-test ] || [ "${1:-}" = ansible-test ]; then
     need debootstrap "command -v debootstrap"
     need iproute2 "command -v ip"
     need jq "command -v jq"
+    need openssh-client "command -v ssh-keygen"
+    need systemd-container "command -v systemd-nspawn"
+fi
+if [ "${1:-}" = ansible-test ]; then need ansible-core "command -v ansible-playbook"; fi
+if [ "${1:-}" = package-test ]; then
     need lintian "command -v lintian"
     need rpmlint "command -v rpmlint"
-    need openssh-client "command -v ssh-keygen"
     need podman "command -v podman"
     need crun "command -v crun"
     need netavark "test -x /usr/lib/podman/netavark"
     need aardvark-dns "test -x /usr/lib/podman/aardvark-dns"
     need iptables "command -v iptables || test -x /usr/sbin/iptables"
     need docker-compose "command -v docker-compose"
-    need systemd-container "command -v systemd-nspawn"
 fi
 if $list_only; then echo "${missing[*]}"; exit 0; fi
 

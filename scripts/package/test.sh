@@ -17,27 +17,19 @@ all_parts=(one unattended tarball rpm site join migration container)
 [ $# -gt 0 ] || set -- "${all_parts[@]}"
 for part; do [[ " ${all_parts[*]} " = *" $part "* ]] || { echo "the parts are: ${all_parts[*]}" >&2; exit 2; }; done
 
+for file in scripts/package/test/*.sh; do . "$file"; done
+
 # Do everything that needs the real network before entering the namespace.
 if [ -z "${PACKAGE_TEST_INSIDE:-}" ]; then
-    suite=${CODENAME:-$(. /etc/os-release && echo "$VERSION_CODENAME")}
-    BASE=$(realpath -m "${BASE:-${CARGO_TARGET_DIR:-target}/package-test/$suite}")
-    if [ ! -d "$BASE" ]; then
-        rm -rf "$BASE.new"
-        mkdir -p "$BASE.new"
-        debootstrap --variant=minbase --include=systemd,dbus,iproute2,isc-dhcp-client,openssh-server,logrotate,rpm \
-            "$suite" "$BASE.new"
-        mv "$BASE.new" "$BASE"
-    fi
+    create_base package-test isc-dhcp-client,logrotate,rpm
     if [[ " $* " = *" migration "* && ! -d $BASE.kea3 ]]; then
         scripts/test/kea3.sh "$BASE.kea3.new"
         mv "$BASE.kea3.new" "$BASE.kea3"
     fi
-    export BASE PACKAGE_TEST_INSIDE=yes
-    exec unshare --net --mount --propagation private scripts/package/test.sh "$program" "$@"
+    enter_namespace scripts/package/test.sh "$program" "$@"
 fi
 
 work=$(mktemp -d "$BASE.run-XXXXXX")
-for file in scripts/package/test/*.sh; do . "$file"; done
 trap 'status=$?; stop_machines $status; stop_containers $status; rm -rf --one-file-system "$work"' EXIT
 prepare_machines
 

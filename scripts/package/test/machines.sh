@@ -5,6 +5,23 @@ declare -A tutorial_name=([a]=dhcp1 [b]=dhcp2 [c]=dhcp3)
 cgroup=/sys/fs/cgroup/leasehold-package-test-$$
 load_pid=
 
+# Sets BASE to the system that the machines boot, and creates it if it is missing.
+create_base() { # directory under target, further packages
+    local suite
+    suite=${CODENAME:-$(. /etc/os-release && echo "$VERSION_CODENAME")}
+    BASE=$(realpath -m "${BASE:-${CARGO_TARGET_DIR:-target}/$1/$suite}")
+    [ ! -d "$BASE" ] || return 0
+    rm -rf "$BASE.new"
+    mkdir -p "$BASE.new"
+    debootstrap --variant=minbase --include="systemd,dbus,iproute2,openssh-server,$2" "$suite" "$BASE.new"
+    mv "$BASE.new" "$BASE"
+}
+
+enter_namespace() { # command
+    export BASE PACKAGE_TEST_INSIDE=yes
+    exec unshare --net --mount --propagation private "$@"
+}
+
 prepare_machines() {
     # With these private mounts, systemd-nspawn needs no systemd on the host and leaves nothing behind.
     mount -t tmpfs none /run
@@ -64,6 +81,18 @@ boot() { # machines
     done
 }
 
+destroy() { # machine
+    local name=$1
+    # Killing a machine's init ends all its processes.
+    kill -KILL "${init[$name]:-${nspawn[$name]}}" 2>/dev/null || true
+    wait "${nspawn[$name]}" || true
+    ip link delete "vb-$name" 2>/dev/null || true
+    umount --lazy "$work/$name"
+    rm -rf --one-file-system "${work:?}/$name"{,.changes,.work}
+    unset "nspawn[$name]" "init[$name]"
+    [ ! -d "$cgroup/$name" ] || find "$cgroup/$name" -depth -type d -delete
+}
+
 stop_machines() { # the test's exit status, if it has ended
     local status=${1:-0} name
     [ -z "$load_pid" ] || kill "$load_pid" 2>/dev/null || true
@@ -72,14 +101,9 @@ stop_machines() { # the test's exit status, if it has ended
             cat "$work/$name.log"
             [ -z "${init[$name]:-}" ] || on "$name" "journalctl -n 25 -u 'leasehold*'" || true
         fi >&2
-        # Killing a machine's init ends all its processes.
-        kill -KILL "${init[$name]:-${nspawn[$name]}}" 2>/dev/null || true
-        wait "${nspawn[$name]}" || true
-        ip link delete "vb-$name" 2>/dev/null || true
-        umount --lazy "$work/$name"
-        rm -rf --one-file-system "${work:?}/$name"{,.changes,.work}
+        destroy "$name"
     done
-    nspawn=() init=() load_pid=
+    load_pid=
     [ ! -d "$cgroup" ] || find "$cgroup" -depth -type d -delete
 }
 
