@@ -1,6 +1,6 @@
 //! Reads the links with their usage and state.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use leasehold_proto::v1;
 
@@ -46,10 +46,20 @@ pub async fn fetch(
     ))
 }
 
-/// Selects links by name, in any case.
-pub fn named<'a>(names: impl IntoIterator<Item = &'a str>) -> v1::LinkSelection {
-    v1::LinkSelection {
-        names: names.into_iter().map(str::to_lowercase).collect(),
+/// Those of the comma-separated links that exist, by name.
+pub async fn fetch_named(
+    access: &StoreAccess,
+    stale: bool,
+    names: &str,
+) -> Result<BTreeMap<String, Link>, AdminError> {
+    let names = names.to_lowercase();
+    let names = BTreeSet::from_iter(names.split(','));
+    let selection = v1::LinkSelection {
+        names: names.iter().map(ToString::to_string).collect(),
         ..Default::default()
-    }
+    };
+
+    let mut links = fetch(access, stale, Some(selection)).await?;
+    links.retain(|name, _| names.contains(name.as_str()));
+    Ok(links)
 }

@@ -2,7 +2,7 @@
 
 use comfy_table::Table;
 use leasehold_client::StoreAccess;
-use leasehold_client::links::{fetch, named};
+use leasehold_client::links::{fetch, fetch_named};
 use leasehold_client::model::Link;
 use leasehold_client::view::label;
 use leasehold_common::exit::Failure;
@@ -10,9 +10,15 @@ use leasehold_common::table::{dash_if_empty, table};
 
 use crate::options::GlobalOptions;
 
-pub(super) async fn run(global: &GlobalOptions, access: &StoreAccess) -> Result<String, Failure> {
-    let selection = global.selection.name().map(|name| named([name]));
-    let links = fetch(access, global.stale, selection).await?;
+pub(super) async fn run(
+    global: &GlobalOptions,
+    access: &StoreAccess,
+    names: Option<&str>,
+) -> Result<String, Failure> {
+    let links = match global.selection.name().or(names) {
+        Some(names) => fetch_named(access, global.stale, names).await?,
+        None => fetch(access, global.stale, None).await?,
+    };
     let mut links = Vec::from_iter(links.into_values());
     links.sort_by_cached_key(|link| natural_key(&link.name));
     global.render_rows(links, |links| global.layout(&rows(links), usize::MAX))

@@ -158,7 +158,11 @@ pub(crate) enum Action {
     ///
     /// `usage` is that of the link's fullest pool. Pools with the same delegated length and classes count as one.
     /// A link is `degraded` if only one of two partners serves it, and `down` if neither does.
-    Links,
+    Links {
+        /// Show only the links with these names, separated by commas.
+        #[arg(long, value_name = "NAMES")]
+        name: Option<String>,
+    },
     /// Show the traffic and pool usage of the last day.
     Samples {
         /// Also show the usage of each pool on this link.
@@ -280,7 +284,7 @@ impl Action {
             | Self::Registrations(_)
             | Self::Ranges { .. }
             | Self::Pools(_)
-            | Self::Links
+            | Self::Links { .. }
             | Self::Samples { .. }
             | Self::Frontends(FrontendsCommand { action: None, .. })
             | Self::Frontend(FrontendsCommand { action: None, .. })
@@ -351,7 +355,7 @@ pub(crate) async fn execute(
             action: Some(action),
             ..
         } => lease::run(global, access, action).await,
-        Action::Links => links::run(global, access).await,
+        Action::Links { name } => links::run(global, access, name.as_deref()).await,
         Action::Samples { link } => samples::run(global, access, link.as_deref()).await,
         Action::Follow(target) => follow::run(global, access, target).await,
         Action::Audit {

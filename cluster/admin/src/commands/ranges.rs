@@ -53,10 +53,11 @@ async fn fetch(
         // A page starts with the last pool of the previous one.
         let mut page = response.ranges;
         page.retain(|range| range.pool > request.from_name);
-        page.sort_by(|a, b| a.pool.cmp(&b.pool));
 
-        let Some(last) = page.last() else { break };
-        request.from_name.clone_from(&last.pool);
+        let Some(last) = page.iter().map(|range| &range.pool).max() else {
+            break;
+        };
+        request.from_name.clone_from(last);
         ranges.extend(page);
     }
     Ok(ranges)

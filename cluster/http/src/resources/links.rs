@@ -1,7 +1,6 @@
 //! Links. Changing one edits the network's source and applies the result like any other file.
 
 use std::borrow::Cow;
-use std::collections::BTreeSet;
 
 use axum::Json;
 use axum::response::IntoResponse;
@@ -118,21 +117,17 @@ async fn list(call: Call) -> Result<Json<Page<Link>>, Problem> {
     };
 
     let limit = limit(query.limit)?;
-    let selection = match &query.name {
-        Some(names) => links::named(names.split(',')),
-        None => v1::LinkSelection {
+    let mut links = if let Some(names) = &query.name {
+        links::fetch_named(&call.access, query.stale, names).await?
+    } else {
+        let page = v1::LinkSelection {
             from_name: first.clone(),
             // The additional link shows whether there is another page.
             limit: u32::try_from(limit + 1).unwrap_or(u32::MAX),
             ..Default::default()
-        },
+        };
+        links::fetch(&call.access, query.stale, Some(page)).await?
     };
-
-    let mut links = links::fetch(&call.access, query.stale, Some(selection.clone())).await?;
-    if query.name.is_some() {
-        let wanted = BTreeSet::from_iter(&selection.names);
-        links.retain(|name, _| wanted.contains(name));
-    }
 
     let mut links = links.split_off(&first).into_values();
     let items = links.by_ref().take(limit).collect();
@@ -144,8 +139,7 @@ async fn list(call: Call) -> Result<Json<Page<Link>>, Problem> {
 
 async fn status(call: Call) -> Result<Json<Link>, Problem> {
     let stale = call.query::<Stale>()?.stale;
-    let selection = links::named([call.path()]);
-    let mut links = links::fetch(&call.access, stale, Some(selection)).await?;
+    let mut links = links::fetch_named(&call.access, stale, call.path()).await?;
     links
         .remove(&call.path().to_lowercase())
         .map(Json)

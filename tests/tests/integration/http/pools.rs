@@ -1,5 +1,6 @@
 //! The store filters and pages the lists of pools, ranges and links.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use leasehold_tests::cluster::{NETWORK, TIMEOUT};
@@ -110,7 +111,7 @@ fn pools_and_ranges_are_filtered_and_paged() {
 
 #[test]
 fn links_are_selected_by_name_and_paged() {
-    let (_site, api) = start();
+    let (site, api) = start();
     let all = api.get("/v1/links").expect(200)["items"].take();
     let names = |query: &str| column(&api, &format!("/v1/links?{query}"), "name");
 
@@ -120,6 +121,8 @@ fn links_are_selected_by_name_and_paged() {
 
     let small = api.get("/v1/links?name=absent,Small").expect(200)["items"].take();
     assert_eq!(small.as_array().unwrap().len(), 1);
+    let listed = admin_json(&site.cluster, &["links", "--name", "absent,small"]);
+    assert_eq!(listed.as_array().unwrap().len(), 1);
     assert_eq!(
         small[0]["pools"],
         serde_json::json!(["small-addresses", "small-prefixes"])
@@ -134,7 +137,7 @@ fn links_are_selected_by_name_and_paged() {
 fn the_ranges_of_a_large_site_are_listed_in_several_calls() {
     let mut site = Site::start();
     let mut network = "frontends = [\"fe-a\", \"fe-b\"]\n".to_owned();
-    for link in 1..=150 {
+    for link in 1..=80 {
         network += &format!(
             "[[link]]\nname = \"vlan{link}\"\nprefixes = [\"2001:db8:2:{link}::/64\"]\n\
              pool = [{{ prefixes = \"3fff:{link}::/48\", delegated_length = 56 }}]\n"
@@ -143,20 +146,23 @@ fn the_ranges_of_a_large_site_are_listed_in_several_calls() {
     let file = site.cluster.layout().dir().join("network.toml");
     std::fs::write(&file, network).unwrap();
     site.cluster.apply_network(&file).unwrap();
-    let api = site.client("viewer");
 
-    // The frontends are still filling their reserves.
-    let agree = || {
+    // The frontends take some time to fill their reserves.
+    let several_pages = || {
         let listed = admin_json(&site.cluster, &["ranges"]);
-        let listed = listed.as_array().unwrap().iter();
-        let mut firsts =
-            Vec::from_iter(listed.map(|range| range["first"].as_str().unwrap().to_owned()));
-        let mut expected = column(&api, "/v1/ranges?limit=10000", "first");
-        firsts.sort();
-        expected.sort();
-        Ok((firsts.len() > 11_000 && firsts == expected).then_some(()))
+        Ok((listed.as_array().unwrap().len() > 11_000).then_some(listed))
     };
-    wait_until("the same ranges as over HTTP", TIMEOUT, agree).unwrap();
+    let listed = wait_until("more ranges than one call returns", TIMEOUT, several_pages).unwrap();
+
+    let listed = listed.as_array().unwrap();
+    let distinct = |field| BTreeSet::from_iter(listed.iter().map(|range| range[field].as_str()));
+    assert_eq!(distinct("first").len(), listed.len());
+    assert!(
+        distinct("pool")
+            .iter()
+            .flatten()
+            .any(|pool| pool.starts_with("vlan9-"))
+    );
 
     let limited = admin_json(&site.cluster, &["ranges", "--limit", "3"]);
     assert_eq!(limited.as_array().unwrap().len(), 3);

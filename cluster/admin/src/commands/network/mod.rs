@@ -53,7 +53,7 @@ pub(crate) enum NetworkAction {
     },
     /// List the versions that operators have applied.
     ///
-    /// The store keeps the last 100 versions, up to a total of 16 MiB.
+    /// The store keeps the last 100 versions, up to a total of 16 MiB, but at least two.
     #[command(visible_alias = "list")]
     History,
     /// Compare two network configurations.
