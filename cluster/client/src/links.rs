@@ -52,14 +52,34 @@ pub async fn fetch_named(
     stale: bool,
     names: &str,
 ) -> Result<BTreeMap<String, Link>, AdminError> {
-    let names = names.to_lowercase();
-    let names = BTreeSet::from_iter(names.split(','));
-    let selection = v1::LinkSelection {
-        names: names.iter().map(ToString::to_string).collect(),
-        ..Default::default()
-    };
+    let selection = named(names);
+    let wanted = BTreeSet::from_iter(selection.names.clone());
 
     let mut links = fetch(access, stale, Some(selection)).await?;
-    links.retain(|name, _| names.contains(name.as_str()));
+    links.retain(|name, _| wanted.contains(name));
     Ok(links)
+}
+
+/// Fails unless all of the comma-separated links exist.
+pub async fn require(access: &StoreAccess, stale: bool, names: &str) -> Result<(), AdminError> {
+    let selection = named(names);
+    let network = fetch_part(access, selection.clone(), stale).await?;
+
+    let known: BTreeSet<&String> = network.links.iter().map(|link| &link.name).collect();
+    match selection.names.iter().find(|name| !known.contains(name)) {
+        Some(name) => Err(AdminError::NotFound {
+            message: format!("there is no link `{name}`; see `leasehold links`"),
+        }),
+        None => Ok(()),
+    }
+}
+
+fn named(names: &str) -> v1::LinkSelection {
+    v1::LinkSelection {
+        names: names
+            .split(',')
+            .map(|name| name.trim().to_lowercase())
+            .collect(),
+        ..Default::default()
+    }
 }

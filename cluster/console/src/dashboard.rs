@@ -10,7 +10,7 @@ use leasehold_proto::v1;
 
 /// The window for rates and latencies, on the frontend's clock.
 const WINDOW_MS: u64 = 5_000;
-/// How many events or pools a live view keeps, which is more than a screen can show.
+/// How many events or pools are kept, which is more than a screen can show.
 pub(crate) const ROWS_MAX: u16 = 200;
 const RATE_HISTORY_MAX: usize = 500;
 
@@ -56,11 +56,10 @@ pub(crate) struct Rates {
 }
 
 impl Snapshot {
-    /// Polls the store, and reads the events that follow `cursor` and the `fullest` pools, or all for 0.
+    /// Polls the store, and reads the events that follow `cursor`.
     pub(crate) async fn fetch(
         access: &StoreAccess,
         cursor: EventCursor,
-        fullest: u16,
     ) -> Result<Self, AdminError> {
         let cluster = health::Snapshot::fetch(access, false).await?;
         let findings = health::assess(&cluster);
@@ -71,7 +70,7 @@ impl Snapshot {
         let request = v1::ListPoolsRequest {
             // Without a leader, only stale reads can succeed.
             stale: status.leader.is_empty(),
-            fullest: fullest.into(),
+            fullest: ROWS_MAX.into(),
             ..Default::default()
         };
         let pools = access

@@ -2,7 +2,7 @@
 
 use comfy_table::Table;
 use leasehold_client::StoreAccess;
-use leasehold_client::links::{fetch, fetch_named};
+use leasehold_client::links::{fetch, fetch_named, require};
 use leasehold_client::model::Link;
 use leasehold_client::view::label;
 use leasehold_common::exit::Failure;
@@ -15,6 +15,10 @@ pub(super) async fn run(
     access: &StoreAccess,
     names: Option<&str>,
 ) -> Result<String, Failure> {
+    if let Some(names) = names {
+        require(access, global.stale, names).await?;
+    }
+
     let links = match global.selection.name().or(names) {
         Some(names) => fetch_named(access, global.stale, names).await?,
         None => fetch(access, global.stale, None).await?,

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use comfy_table::Table;
-use leasehold_client::StoreAccess;
 use leasehold_client::model::{Pool, count, in_use, pool_named};
+use leasehold_client::{StoreAccess, links};
 use leasehold_common::exit::Failure;
 use leasehold_common::table::{dash_if_empty, or_dash, short_count, table};
 use leasehold_proto::time::format_millis;
@@ -19,10 +19,10 @@ pub(crate) const BRIEF_COLUMNS: usize = 6;
 
 #[derive(Debug, Clone, clap::Args)]
 pub struct PoolFilter {
-    /// Show only the pools of this link.
+    /// Show only the pools of these links, separated by commas.
     #[arg(long)]
     link: Option<String>,
-    /// Show only this many pools, those with the highest usage.
+    /// Show only this many pools, with the highest usage first. All shards of a pool count as one.
     #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u32).range(1..))]
     fullest: Option<u32>,
     /// Show only the pools of links that have closed space, or may have under a fifth left for new clients.
@@ -35,15 +35,22 @@ pub(super) async fn run(
     access: &StoreAccess,
     filter: &PoolFilter,
 ) -> Result<String, Failure> {
+    if let Some(names) = &filter.link {
+        links::require(access, global.stale, names).await?;
+    }
+
+    // The store counts rows in the order of their names.
+    let limit = match (global.rows_needed(), filter.fullest) {
+        (Some(rows), None) => u32::try_from(rows).unwrap_or(0),
+        _ => 0,
+    };
     let request = v1::ListPoolsRequest {
         stale: global.stale,
         name: global.selection.name().unwrap_or_default().to_owned(),
         link: filter.link.clone().unwrap_or_default(),
         fullest: filter.fullest.unwrap_or_default(),
         short_of_space: filter.short_of_space,
-        limit: global
-            .rows_needed()
-            .map_or(0, |rows| u32::try_from(rows).unwrap_or(0)),
+        limit,
         ..Default::default()
     };
     let mut response = access
@@ -51,6 +58,15 @@ pub(super) async fn run(
         .await?;
     if let Some(name) = global.selection.name() {
         response.pools = Vec::from_iter(pool_named(&response.pools, name));
+    }
+    if filter.fullest.is_some() {
+        // Comparing cross products is exact, also for the tiny usage of a /64.
+        let scaled = |pool: &v1::PoolInfo, other: &v1::PoolInfo| {
+            in_use(pool).saturating_mul(count(&other.slots).max(1))
+        };
+        response
+            .pools
+            .sort_by(|a, b| scaled(b, a).cmp(&scaled(a, b)));
     }
 
     let now_ms = response.cluster_time_ms;

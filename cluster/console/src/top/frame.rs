@@ -18,6 +18,8 @@ use crate::dashboard::{Dashboard, ROWS_MAX};
 /// Data older than this is flagged as stale.
 const STALE_AFTER: Duration = Duration::from_secs(3);
 const WARNINGS_MAX: usize = 3;
+/// Number of rows per table in plain-text output.
+const TEXT_ROWS_MAX: usize = 100;
 /// Number of events in plain-text output.
 const TEXT_EVENTS_MAX: usize = 10;
 const ALARM: Style = Style::new().fg(Color::Red);
@@ -55,7 +57,7 @@ pub(super) fn draw(board: &Dashboard, source: &str, buffer: &mut Buffer) {
     }
 }
 
-/// Renders a frame as plain text, with untruncated rows and only the latest events.
+/// Renders a frame as plain text, with rows of any width and only the latest events.
 pub(super) fn text(board: &Dashboard, source: &str) -> String {
     let mut lines = banner(board, source, usize::MAX);
     lines.push(Line::raw(reply_rate(board)));
@@ -66,7 +68,7 @@ pub(super) fn text(board: &Dashboard, source: &str) -> String {
     lines.extend(
         sections
             .iter()
-            .flat_map(|section| table(section, usize::MAX)),
+            .flat_map(|section| table(section, TEXT_ROWS_MAX)),
     );
 
     lines

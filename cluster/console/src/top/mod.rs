@@ -20,7 +20,7 @@ use ratatui::termion::screen::IntoAlternateScreen;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::oneshot;
 
-use crate::dashboard::{Dashboard, ROWS_MAX, Snapshot};
+use crate::dashboard::{Dashboard, Snapshot};
 
 /// Frontends report their counters every second.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -46,20 +46,16 @@ pub fn run(command: &TopCommand) -> Result<(), Failure> {
     let source = command.store.source()?.to_string();
     let runtime = runtime()?;
 
-    let is_dumb = std::env::var_os("TERM").is_some_and(|term| term == "dumb");
-    let is_once =
-        command.once || is_dumb || output::terminal_size().is_none() || !io::stdin().is_terminal();
-    let pools = if is_once { 0 } else { ROWS_MAX };
-
     let mut board = Dashboard::default();
     // Poll once first, so that a wrong address or certificate fails as in any other command.
-    board.add(runtime.block_on(Snapshot::fetch(&access, board.cursor(), pools))?);
+    board.add(runtime.block_on(Snapshot::fetch(&access, board.cursor()))?);
 
-    if is_once {
+    let is_dumb = std::env::var_os("TERM").is_some_and(|term| term == "dumb");
+    if command.once || is_dumb || output::terminal_size().is_none() || !io::stdin().is_terminal() {
         for _ in 0..RATE_POLLS_MAX {
             if board.lacks_rates() {
                 std::thread::sleep(POLL_INTERVAL);
-                board.add(runtime.block_on(Snapshot::fetch(&access, board.cursor(), pools))?);
+                board.add(runtime.block_on(Snapshot::fetch(&access, board.cursor()))?);
             }
         }
         return output::print(frame::text(&board, &source));
@@ -83,7 +79,7 @@ async fn poll_loop(board: &RefCell<Dashboard>, access: &StoreAccess) -> Infallib
     loop {
         tokio::time::sleep(POLL_INTERVAL).await;
         let known = board.borrow().cursor();
-        match Snapshot::fetch(access, known, ROWS_MAX).await {
+        match Snapshot::fetch(access, known).await {
             Ok(snapshot) => board.borrow_mut().add(snapshot),
             Err(error) => board.borrow_mut().problem = Some(error.to_string()),
         }

@@ -88,7 +88,9 @@ fn link_ids(replica: &Replica, names: &str) -> BTreeSet<LinkId> {
     };
 
     let names = names.to_lowercase();
-    let links = names.split(',').filter_map(|name| network.link_named(name));
+    let links = names
+        .split(',')
+        .filter_map(|name| network.link_named(name.trim()));
     links.map(|link| link.id).collect()
 }
 

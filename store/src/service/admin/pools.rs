@@ -49,11 +49,6 @@ pub(super) async fn pools(
 ) -> v1::ListPoolsAnswer {
     let down = down_sessions(&replica.lock());
     let selection = Selection::of(replica, request, !down.is_empty()).await;
-    let total_in_use = if request.fullest > 0 {
-        selection.total_in_use
-    } else {
-        0
-    };
 
     let mut pools = Vec::new();
     let mut page = Page::new(&request.from_name, request.limit);
@@ -77,7 +72,7 @@ pub(super) async fn pools(
         pools,
         cluster_time_ms: replica.time().as_millis(),
         clock: replica.wall_clock.readings_for(&[u64::MAX]),
-        total_in_use: u64::try_from(total_in_use).unwrap_or(u64::MAX),
+        total_in_use: u64::try_from(selection.total_in_use).unwrap_or(u64::MAX),
     }
 }
 

@@ -9,6 +9,7 @@ use serde_json::Value;
 
 use super::model::solicit;
 use super::site::{Client, Site};
+use crate::resources::run;
 use crate::site::admin_json;
 
 const SMALL_LINK: &str = r#"
@@ -79,7 +80,7 @@ fn pools_and_ranges_are_filtered_and_paged() {
         [["addresses", "prefixes"], small].concat()
     );
     assert_eq!(names("link=small"), small);
-    assert_eq!(names("link=absent,Small"), small);
+    assert_eq!(names("link=absent,%20Small"), small);
     assert_eq!(names("link=absent"), [""; 0]);
     assert_eq!(names("short_of_space=true"), small);
     assert_eq!(names("fullest=1"), ["small-addresses"]);
@@ -89,6 +90,13 @@ fn pools_and_ranges_are_filtered_and_paged() {
     );
     assert_eq!(listed.as_array().unwrap().len(), 1);
     assert_eq!(listed[0]["name"], "small-addresses");
+    let listed = admin_json(&site.cluster, &["pools", "--fullest", "4", "--limit", "1"]);
+    assert_eq!(listed[0]["name"], "small-addresses");
+    for command in ["pools --link small,absent", "links --name absent"] {
+        let (code, text) = run(&site.cluster, command);
+        assert_eq!(code, 1, "{text}");
+        assert!(text.contains("there is no link `absent`"), "{text}");
+    }
     assert_eq!(
         api.get("/v1/pools?fullest=1").expect(200)["total_in_use"],
         1
@@ -121,7 +129,7 @@ fn links_are_selected_by_name_and_paged() {
 
     let small = api.get("/v1/links?name=absent,Small").expect(200)["items"].take();
     assert_eq!(small.as_array().unwrap().len(), 1);
-    let listed = admin_json(&site.cluster, &["links", "--name", "absent,small"]);
+    let listed = admin_json(&site.cluster, &["links", "--name", "Small, small"]);
     assert_eq!(listed.as_array().unwrap().len(), 1);
     assert_eq!(
         small[0]["pools"],

@@ -44,8 +44,10 @@ impl SizeLimits {
         let bytes = wire.encoded_len();
         if bytes > self.bytes {
             let message = format!(
-                "is {bytes} bytes after automatic settings are expanded; the limit is {}",
-                self.bytes
+                "takes over {} MiB, and the limit is {} MiB; use fewer pools or [auto] shards, or move hosts into \
+                 the store and repeated options into [options]",
+                (bytes - 1) >> 20,
+                self.bytes >> 20
             );
             fail(Item::Global, "network", message);
         }
@@ -55,10 +57,11 @@ impl SizeLimits {
         }
         if wire.pools.len() > self.pools {
             let message = format!(
-                "too many pools and pool shards (the limit is {})",
+                "has {} pools, counting each shard, and the limit is {}; use fewer pools or [auto] shards",
+                wire.pools.len(),
                 self.pools
             );
-            fail(Item::Pool(self.pools), "name", message);
+            fail(Item::Global, "network", message);
         }
 
         if errors.is_empty() {

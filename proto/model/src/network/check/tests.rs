@@ -415,7 +415,7 @@ fn item_counts_are_limited() {
     assert_eq!(links, [(Item::Link(LIMITS.links), "name")]);
     let pools =
         checked(|wire| wire.pools = vec![v1::Pool::default(); LIMITS.pools + 1]).unwrap_err();
-    assert_eq!(pools, [(Item::Pool(LIMITS.pools), "name")]);
+    assert_eq!(pools, [(Item::Global, "network")]);
 }
 
 #[test]
