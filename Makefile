@@ -168,6 +168,7 @@ bench-large-sites: ## 8,000 links, 32 frontends, a million hosts or leases (root
 	for size in "links 800" "links 8000" "frontends 2" "frontends 8" "frontends 32" hosts recovery lock; do \
 		echo "$$size:" && scripts/bench/large-site.sh "$(CARGO_TARGET_DIR)/release/leasehold" $$size || exit; \
 	done
+	scripts/bench/interfaces.sh "$(CARGO_TARGET_DIR)/release/leasehold"
 
 bench-parts: build ## one message, one update, an avalanche, latency without the store
 	cargo bench --locked --features bench --bench packet_path --bench apply -- --noplot
