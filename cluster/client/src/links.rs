@@ -9,7 +9,7 @@ use crate::model::Link;
 use crate::network::{fetch_part, fetch_version};
 use crate::{AdminError, StoreAccess};
 
-/// The selected links, or else all of them, by name. Nodes of an earlier release return all links regardless.
+/// At least the selected links, or else all of them, by name.
 pub async fn fetch(
     access: &StoreAccess,
     stale: bool,
