@@ -9,17 +9,24 @@ use std::collections::{BTreeSet, BinaryHeap};
 const CANDIDATES_MAX: usize = 256;
 
 /// A bitmap that finds the next free slot in constant time, however full it is.
+#[derive(Clone)]
 pub(super) enum FreeMap {
     /// Most maps are for a few slots, and allocate nothing.
     Word {
         bits: u64,
         len: u8,
     },
+    /// A larger map allocates when its first slot changes.
+    Uniform {
+        is_free: bool,
+        len: usize,
+    },
     Levels(Box<Levels>),
 }
 
 /// Level 0 has one bit per slot. Each higher bit is set if the 64-bit word below it is non-zero, and the highest level
 /// is a single word. 2^16 slots need three levels and 8.3 KiB.
+#[derive(Clone)]
 pub(super) struct Levels {
     words: Vec<Vec<u64>>,
     len: usize,
@@ -34,7 +41,10 @@ impl FreeMap {
                 bits: if all_free { low_bits(len) } else { 0 },
                 len: short,
             },
-            _ => Self::Levels(Box::new(Levels::new(len, all_free))),
+            _ => Self::Uniform {
+                is_free: all_free,
+                len,
+            },
         }
     }
 
@@ -42,6 +52,7 @@ impl FreeMap {
     pub(super) fn free(&self) -> usize {
         match self {
             Self::Word { bits, .. } => bits.count_ones() as usize,
+            Self::Uniform { is_free, len } => usize::from(*is_free) * len,
             Self::Levels(levels) => levels.free,
         }
     }
@@ -49,6 +60,7 @@ impl FreeMap {
     pub(super) fn len(&self) -> usize {
         match self {
             Self::Word { len, .. } => usize::from(*len),
+            Self::Uniform { len, .. } => *len,
             Self::Levels(levels) => levels.len,
         }
     }
@@ -60,6 +72,7 @@ impl FreeMap {
 
         let word = match self {
             Self::Word { bits, .. } => *bits,
+            Self::Uniform { is_free, .. } => return *is_free,
             Self::Levels(levels) => levels.words[0][slot / 64],
         };
         word & (1 << (slot % 64)) != 0
@@ -73,6 +86,11 @@ impl FreeMap {
 
         match self {
             Self::Word { bits, .. } => *bits ^= 1 << slot,
+            Self::Uniform { is_free, len } => {
+                let mut levels = Levels::new(*len, *is_free);
+                levels.change(slot, free);
+                *self = Self::Levels(Box::new(levels));
+            }
             Self::Levels(levels) => levels.change(slot, free),
         }
         true
@@ -105,6 +123,7 @@ impl FreeMap {
                 let later = bits & !low_bits(start);
                 (later != 0).then_some(later.trailing_zeros() as usize)
             }
+            Self::Uniform { is_free, len } => (*is_free && start < *len).then_some(start),
             Self::Levels(levels) => levels.first_from(start),
         }
     }
@@ -185,6 +204,7 @@ fn low_bits(count: usize) -> u64 {
 /// A slot is kept for the pool's affinity time from when its record is read as free. It is queued at most once,
 /// however often it is leased and freed, so the queue never outgrows the range. After popping a slot, the caller must
 /// check its record to see whether it is still kept.
+#[derive(Clone)]
 pub(super) struct KeptSlots {
     map: FreeMap,
     queue: BinaryHeap<Reverse<(ClusterTime, u32)>>,

@@ -10,6 +10,7 @@ mod owned;
 mod pool;
 mod pool_queue;
 mod positions;
+mod range_list;
 mod requests;
 mod reserve;
 mod returns;

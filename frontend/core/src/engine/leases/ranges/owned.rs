@@ -16,7 +16,7 @@ use std::time::Duration;
 
 /// Ranges of up to this many bits have a map.
 pub(super) const DENSE_BITS_MAX: u8 = 16;
-const DENSE_SLOTS_MAX: u64 = 1 << DENSE_BITS_MAX;
+const DENSE_SLOTS_MAX: u32 = 1 << DENSE_BITS_MAX;
 /// How many slots of a map are tried before another range. The map is exact, so normally the first one is free.
 const DENSE_TRIES: usize = 16;
 /// How many slots are tried in a large range.
@@ -73,6 +73,7 @@ enum Readiness {
     Ready,
 }
 
+#[derive(Clone)]
 enum Slots {
     /// Generally available slots, and kept slots. The second map is allocated lazily.
     Dense(FreeMap, Option<Box<KeptSlots>>),
@@ -80,7 +81,8 @@ enum Slots {
     Sparse { taken: u64 },
 }
 
-/// A range granted to this session. A site with thousands of small pools has a million of them.
+/// A range granted to this session.
+#[derive(Clone)]
 pub(super) struct OwnedRange {
     first: u64,
     /// The number of slots minus one.
@@ -97,6 +99,46 @@ pub(super) struct OwnedRange {
     offered_until: Cell<LocalTime>,
 }
 
+/// A range whose slots are all free or all taken, in a quarter of the space. A site with thousands of small pools has a
+/// million of them.
+pub(super) struct UniformRange {
+    index: u32,
+    is_free: bool,
+    /// A scan has not started, or has ended.
+    readiness: UniformReadiness,
+    suspended: bool,
+    replaced: bool,
+    offered_until: Cell<LocalTime>,
+}
+
+#[derive(Clone, Copy)]
+enum UniformReadiness {
+    AwaitingLoad,
+    AwaitingScan,
+    Ready,
+}
+
+impl UniformRange {
+    pub(super) fn record_offer(&self, now: LocalTime) {
+        self.offered_until.set(now + OFFER_GRACE);
+    }
+
+    /// Allocates nothing.
+    pub(super) fn expand(&self, geometry: &Geometry) -> Option<OwnedRange> {
+        let readiness = match self.readiness {
+            UniformReadiness::AwaitingLoad => Readiness::AwaitingLoad,
+            UniformReadiness::AwaitingScan => Readiness::Scanning(0),
+            UniformReadiness::Ready => Readiness::Ready,
+        };
+        Some(OwnedRange {
+            suspended: self.suspended,
+            replaced: self.replaced,
+            offered_until: self.offered_until.clone(),
+            ..OwnedRange::uniform(geometry, self.index.into(), self.is_free, readiness)?
+        })
+    }
+}
+
 impl OwnedRange {
     /// `fresh`: the range never had an owner before, so there are no leases in it.
     pub(super) fn new(
@@ -106,40 +148,75 @@ impl OwnedRange {
         fresh: bool,
         loaded: bool,
     ) -> Option<Self> {
-        let (first, last) = geometry.slots_of(range_index)?;
-        let size = last - first;
-        let slots = if size < DENSE_SLOTS_MAX {
-            // At most 2^16, by the comparison above.
-            let mut map = FreeMap::new(usize::try_from(size).unwrap_or(0) + 1, true);
-            for offset in 0..map.len() {
-                if special.contains(geometry.prefix_at(first + offset as u64)) {
-                    map.set(offset, false);
-                }
-            }
-            Slots::Dense(map, None)
-        } else {
-            Slots::Sparse { taken: 0 }
-        };
-
         let readiness = match (fresh, loaded) {
             (true, _) => Readiness::Ready,
             (false, true) => Readiness::Scanning(0),
             (false, false) => Readiness::AwaitingLoad,
         };
-        let usable = match &slots {
-            Slots::Dense(map, _) => u32::try_from(map.free()).ok()?,
-            Slots::Sparse { .. } => 0,
+        let mut range = Self::uniform(geometry, range_index, true, readiness)?;
+
+        for offset in 0..range.usable {
+            let slot = range.first + u64::from(offset);
+            if special.contains(geometry.prefix_at(slot)) {
+                range.make_unusable(slot);
+            }
+        }
+        Some(range)
+    }
+
+    /// A range without special addresses.
+    fn uniform(
+        geometry: &Geometry,
+        range_index: u64,
+        is_free: bool,
+        readiness: Readiness,
+    ) -> Option<Self> {
+        let (first, last) = geometry.slots_of(range_index)?;
+        let last_offset = u32::try_from(last - first).ok()?;
+        let (slots, usable) = if last_offset < DENSE_SLOTS_MAX {
+            let map = FreeMap::new(last_offset as usize + 1, is_free);
+            (Slots::Dense(map, None), last_offset + 1)
+        } else {
+            (Slots::Sparse { taken: 0 }, 0)
         };
 
         Some(Self {
             first,
-            last_offset: u32::try_from(size).ok()?,
+            last_offset,
             readiness,
             suspended: false,
             replaced: false,
             slots,
             usable,
             offered_until: Cell::new(LocalTime::ZERO),
+        })
+    }
+
+    /// The short form, if it says everything about this range.
+    pub(super) fn to_uniform(&self, geometry: &Geometry) -> Option<UniformRange> {
+        let is_free = match &self.slots {
+            Slots::Dense(map, None) if self.usable as usize == map.len() => match map.free() {
+                0 => false,
+                free if free == map.len() => true,
+                _ => return None,
+            },
+            Slots::Sparse { taken: 0 } => true,
+            _ => return None,
+        };
+        let readiness = match self.readiness {
+            Readiness::AwaitingLoad => UniformReadiness::AwaitingLoad,
+            Readiness::Scanning(0) => UniformReadiness::AwaitingScan,
+            Readiness::Scanning(_) => return None,
+            Readiness::Ready => UniformReadiness::Ready,
+        };
+
+        Some(UniformRange {
+            index: geometry.range_index_of(self.first).try_into().ok()?,
+            is_free,
+            readiness,
+            suspended: self.suspended,
+            replaced: self.replaced,
+            offered_until: self.offered_until.clone(),
         })
     }
 

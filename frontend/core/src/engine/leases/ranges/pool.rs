@@ -8,10 +8,12 @@ use super::demand::{Demand, Stock};
 use super::free::RangesWithRoom;
 use super::owned::{DENSE_BITS_MAX, OwnedRange, SlotCheck, SlotKind, Vacancy};
 use super::positions::Positions;
+use super::range_list::RangeList;
 use super::special_addresses::SpecialAddresses;
 use leasehold_model::pool::{Geometry, Pool};
 use leasehold_proto::time::{ClusterTime, LocalTime};
 use leasehold_proto::types::Prefix;
+use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -44,6 +46,41 @@ pub(super) struct ReturnRequest {
     pub(super) until: LocalTime,
 }
 
+/// What one range contributes to the totals and indexes of its pool.
+#[derive(Clone, Copy, Default)]
+struct Summary {
+    index: u64,
+    slots: u64,
+    unscanned: u64,
+    common: u64,
+    kept: u64,
+    due: Option<ClusterTime>,
+}
+
+impl Summary {
+    fn of(range: &OwnedRange, geometry: &Geometry) -> Self {
+        Self {
+            index: geometry.range_index_of(range.first()),
+            slots: range.size_in_stock(),
+            unscanned: range.unscanned(),
+            common: range.room(SlotKind::Common),
+            kept: range.room(SlotKind::Kept),
+            due: range.next_due(),
+        }
+    }
+
+    fn absent(index: u64) -> Self {
+        Self {
+            index,
+            ..Self::default()
+        }
+    }
+
+    fn free(self) -> u64 {
+        self.common + self.kept
+    }
+}
+
 /// The session's own ranges of one pool.
 pub(in crate::engine::leases) struct PoolRanges {
     pub(super) geometry: Geometry,
@@ -52,9 +89,7 @@ pub(in crate::engine::leases) struct PoolRanges {
     affinity: Duration,
     /// The position in `owned` of each range, by range index.
     by_index: Positions,
-    owned: Vec<Option<OwnedRange>>,
-    /// Unused positions in `owned`.
-    vacant: Vec<usize>,
+    owned: RangeList,
     /// Positions in `owned` of ranges with generally available slots.
     common: RangesWithRoom,
     /// Positions of ranges with slots kept for their previous clients.
@@ -77,8 +112,7 @@ impl PoolRanges {
             in_order: pool.in_order,
             affinity: pool.affinity,
             by_index: Positions::default(),
-            owned: Vec::new(),
-            vacant: Vec::new(),
+            owned: RangeList::default(),
             common: RangesWithRoom::new(pool.in_order),
             kept: RangesWithRoom::new(pool.in_order),
             due: BTreeSet::new(),
@@ -102,7 +136,7 @@ impl PoolRanges {
 
     /// How many ranges are owned.
     pub(in crate::engine::leases) fn count(&self) -> u64 {
-        (self.owned.len() - self.vacant.len()) as u64
+        self.owned.count() as u64
     }
 
     /// How many slots the owned ranges have.
@@ -133,7 +167,7 @@ impl PoolRanges {
         let mut slots = 0;
         let mut free = 0;
         let mut unscanned = 0;
-        for range in self.owned.iter().flatten() {
+        for range in (0..self.owned.end()).filter_map(|position| self.at(position)) {
             slots += range.size_in_stock();
             free += range.free();
             unscanned += range.unscanned();
@@ -147,13 +181,10 @@ impl PoolRanges {
     }
 
     /// The usable ranges, with their range indexes.
-    pub(super) fn usable(&self) -> impl Iterator<Item = (u64, &OwnedRange)> {
-        let at = |(range_index, position): (u64, usize)| {
-            Some((range_index, self.owned.get(position)?.as_ref()?))
-        };
+    pub(super) fn usable(&self) -> impl Iterator<Item = (u64, Cow<'_, OwnedRange>)> {
         self.by_index
             .iter()
-            .filter_map(at)
+            .filter_map(|(range_index, position)| Some((range_index, self.at(position)?)))
             .filter(|(_, range)| range.is_ready())
     }
 
@@ -170,40 +201,36 @@ impl PoolRanges {
         position: usize,
         f: impl FnOnce(&mut OwnedRange, &Geometry, &SpecialAddresses) -> R,
     ) -> Option<R> {
-        let range = self.owned.get_mut(position)?.as_mut()?;
-        let free_before = range.free();
-        let due_before = range.next_due();
-        let others_unscanned = self.unscanned.saturating_sub(range.unscanned());
-        let others_slots = self.slots.saturating_sub(range.size_in_stock());
-
-        let result = f(range, &self.geometry, &self.special);
-        self.slots = others_slots.saturating_add(range.size_in_stock());
-        self.unscanned = others_unscanned.saturating_add(range.unscanned());
-        self.free = self
-            .free
-            .saturating_sub(free_before)
-            .saturating_add(range.free());
-
-        let range_index = self.geometry.range_index_of(range.first());
-        self.common
-            .set(position, range_index, range.room(SlotKind::Common) > 0);
-        self.kept
-            .set(position, range_index, range.room(SlotKind::Kept) > 0);
-
-        let due = range.next_due();
-        if due != due_before {
-            if let Some(at) = due_before {
-                self.due.remove(&(at, position));
-            }
-            if let Some(at) = due {
-                self.due.insert((at, position));
-            }
-        }
+        let (before, result, after) = self.owned.change(&self.geometry, position, |range| {
+            let before = Summary::of(range, &self.geometry);
+            let result = f(range, &self.geometry, &self.special);
+            (before, result, Summary::of(range, &self.geometry))
+        })?;
+        self.update_totals(position, before, after);
         Some(result)
     }
 
+    fn update_totals(&mut self, position: usize, before: Summary, after: Summary) {
+        let replace = |total: u64, old, new| total.saturating_sub(old).saturating_add(new);
+        self.slots = replace(self.slots, before.slots, after.slots);
+        self.unscanned = replace(self.unscanned, before.unscanned, after.unscanned);
+        self.free = replace(self.free, before.free(), after.free());
+
+        self.common.set(position, after.index, after.common > 0);
+        self.kept.set(position, after.index, after.kept > 0);
+
+        if after.due != before.due {
+            if let Some(at) = before.due {
+                self.due.remove(&(at, position));
+            }
+            if let Some(at) = after.due {
+                self.due.insert((at, position));
+            }
+        }
+    }
+
     pub(super) fn change_all(&mut self, f: impl Fn(&mut OwnedRange)) {
-        for position in 0..self.owned.len() {
+        for position in 0..self.owned.end() {
             self.change(position, |range, _, _| f(range));
         }
     }
@@ -219,24 +246,12 @@ impl PoolRanges {
             return false;
         };
 
-        let position = self.vacant.pop().unwrap_or_else(|| {
-            // Doubling would leave a third unused in each of thousands of pools.
-            if self.owned.len() == self.owned.capacity() {
-                self.owned.reserve_exact(self.owned.len() / 4 + 1);
-            }
-            self.owned.push(None);
-            self.owned.len() - 1
-        });
+        let summary = Summary::of(&range, &self.geometry);
+        let position = self.owned.insert(&self.geometry, range);
         self.common.grow(position + 1);
         self.kept.grow(position + 1);
 
-        self.slots = self.slots.saturating_add(range.size());
-        self.unscanned = self.unscanned.saturating_add(range.unscanned());
-        self.free = self.free.saturating_add(range.free());
-        self.common
-            .set(position, range_index, range.room(SlotKind::Common) > 0);
-
-        self.owned[position] = Some(range);
+        self.update_totals(position, Summary::absent(range_index), summary);
         self.by_index.insert(range_index, position);
         true
     }
@@ -262,40 +277,33 @@ impl PoolRanges {
         let Some(position) = self.by_index.remove(range_index) else {
             return;
         };
-        if let Some(range) = self.owned.get_mut(position).and_then(Option::take) {
-            self.slots = self.slots.saturating_sub(range.size_in_stock());
-            self.unscanned = self.unscanned.saturating_sub(range.unscanned());
-            self.free = self.free.saturating_sub(range.free());
-            self.common.set(position, range_index, false);
-            self.kept.set(position, range_index, false);
-            if let Some(at) = range.next_due() {
-                self.due.remove(&(at, position));
-            }
-            self.vacant.push(position);
+        if let Some(range) = self.owned.remove(&self.geometry, position) {
+            let summary = Summary::of(&range, &self.geometry);
+            self.update_totals(position, summary, Summary::absent(range_index));
         }
     }
 
-    fn at_slot(&self, slot: u64) -> Option<(usize, &OwnedRange)> {
-        let position = self.by_index.get(self.geometry.range_index_of(slot))?;
-        Some((position, self.owned.get(position)?.as_ref()?))
+    fn at(&self, position: usize) -> Option<Cow<'_, OwnedRange>> {
+        self.owned.get(&self.geometry, position)
+    }
+
+    fn position_of(&self, slot: u64) -> Option<usize> {
+        self.by_index.get(self.geometry.range_index_of(slot))
     }
 
     /// R1: whether this session may assign this prefix. The caller checks the records.
     pub(in crate::engine::leases) fn may_create(&self, prefix: Prefix) -> bool {
         self.geometry
             .slot_of(prefix)
-            .and_then(|slot| Some((slot, self.at_slot(slot)?.1)))
+            .and_then(|slot| Some((slot, self.at(self.position_of(slot)?)?)))
             .is_some_and(|(slot, range)| range.may_create(&self.geometry, &self.special, slot))
     }
 
     /// Records that a slot was picked for a client. An offer will probably be followed by a Request.
     pub(in crate::engine::leases) fn record_offer(&self, now: LocalTime, prefix: Prefix) {
-        if let Some((_, range)) = self
-            .geometry
-            .slot_of(prefix)
-            .and_then(|slot| self.at_slot(slot))
-        {
-            range.record_offer(now);
+        let slot = self.geometry.slot_of(prefix);
+        if let Some(position) = slot.and_then(|slot| self.position_of(slot)) {
+            self.owned.record_offer(position, now);
         }
     }
 
@@ -307,7 +315,7 @@ impl PoolRanges {
         vacancy: (Vacancy, Vacancy),
     ) -> Option<ClusterTime> {
         let slot = self.geometry.slot_of(prefix)?;
-        let (position, _) = self.at_slot(slot)?;
+        let position = self.position_of(slot)?;
         let affinity = self.affinity;
         self.change(position, |range, geometry, special| {
             range.set(geometry, special, affinity, slot, vacancy);
@@ -322,7 +330,7 @@ impl PoolRanges {
 
         if !was_special
             && let Some(slot) = self.geometry.slot_of(address)
-            && let Some((position, _)) = self.at_slot(slot)
+            && let Some(position) = self.position_of(slot)
         {
             self.change(position, |range, _, _| range.make_unusable(slot));
         }
@@ -361,7 +369,7 @@ impl PoolRanges {
     ) -> Option<Prefix> {
         let mut at = self.first_position(kind, start_at);
         let in_order = self.in_order && !start_at.has_declined;
-        for n in 0..PICK_RANGES.min(self.owned.len()) {
+        for n in 0..PICK_RANGES.min(self.owned.end()) {
             let position = match start_at.relay {
                 _ if in_order => candidates.lowest(n)?,
                 Some(relay) if n == 0 => {
@@ -371,12 +379,12 @@ impl PoolRanges {
             };
 
             let start = if in_order { 0 } else { start_at.client };
-            let range = self.owned.get(position)?.as_ref()?;
+            let range = self.at(position)?;
             if let Some(prefix) = range.pick(&self.geometry, &self.special, kind, start, check) {
-                range.record_offer(now);
+                self.owned.record_offer(position, now);
                 return Some(prefix);
             }
-            at = (position + 1) % self.owned.len();
+            at = (position + 1) % self.owned.end();
         }
         None
     }
@@ -386,28 +394,24 @@ impl PoolRanges {
         if let Some((index, offers)) = start_at.preferred
             && !start_at.has_declined
             && let Some(position) = self.by_index.get(index)
-            && let Some(Some(range)) = self.owned.get(position)
+            && let Some(range) = self.at(position)
             && range.room(kind) > offers.saturating_mul(SLOTS_PER_OFFER)
         {
             return position;
         }
-        usize::try_from((start_at.client >> 32) % (self.owned.len() as u64).max(1)).unwrap_or(0)
+        usize::try_from((start_at.client >> 32) % (self.owned.end() as u64).max(1)).unwrap_or(0)
     }
 
     fn range_index_at(&self, position: usize) -> u64 {
-        let range = self.owned.get(position).and_then(Option::as_ref);
+        let range = self.at(position);
         range.map_or(0, |range| self.geometry.range_index_of(range.first()))
     }
 
     /// Continues scanning previously owned ranges. Returns the remaining budget.
     pub(super) fn scan(&mut self, mut budget: u64, vacancy: &dyn Fn(Prefix) -> Vacancy) -> u64 {
         let affinity = self.affinity;
-        for position in 0..self.owned.len() {
-            while budget > 0
-                && self.owned[position]
-                    .as_ref()
-                    .is_some_and(OwnedRange::is_scanning)
-            {
+        for position in 0..self.owned.end() {
+            while budget > 0 && self.at(position).is_some_and(|range| range.is_scanning()) {
                 let scanned = self.change(position, |range, geometry, _| {
                     range.scan(geometry, affinity, budget, vacancy)
                 });

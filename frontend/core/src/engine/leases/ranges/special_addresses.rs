@@ -29,6 +29,15 @@ pub(in crate::engine::leases) struct SpecialAddresses {
 }
 
 impl SpecialAddresses {
+    #[cfg(test)]
+    pub(super) fn none() -> Self {
+        Self {
+            kind: IaKind::Pd,
+            listed: Vec::new(),
+            small: Vec::new(),
+        }
+    }
+
     /// The special addresses of a pool. `on_link`: the prefixes of its link.
     pub(in crate::engine::leases) fn of(
         pool: &Pool,
