@@ -25,7 +25,7 @@ impl Replicated for Replica {
 
     fn prepare(payload: &[u8], replica: &TimedLock<Self>) -> Self::Entry {
         let batch = CommandBatch::decode(payload)?;
-        let networks = NetworkPlans::of(&batch, || replica.lock().machine.active_network());
+        let networks = NetworkPlans::of(&batch, || replica.lock().machine.network_view());
         Ok((batch, networks))
     }
 

@@ -52,6 +52,7 @@ pub use rules::names::{NAMES_PER_BATCH, NameJob};
 pub use rules::network::acceptance::{AcceptedNetwork, accept_network};
 pub use rules::network::consequences::Preview;
 pub use rules::network::versions::{ActiveNetwork, SOURCE_BYTES_MAX};
+pub use rules::network::view::NetworkView;
 pub(crate) use rules::recovery::data_loss::SessionOrigin;
 pub use tables::{
     Conflict, ConflictKind, Counters, DataLoss, EVENTS_MAX, Hook, HookEvent, HookTable,

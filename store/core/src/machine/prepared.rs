@@ -1,78 +1,72 @@
-//! The part of applying a log entry that needs no lock. Validating a large network takes longer than installing it, and
+//! The part of applying a log entry that needs no lock. Planning a large network takes longer than installing it, and
 //! can be done while others use the state machine.
 
 use super::command::{Command, CommandBatch};
 use super::outcome::NetworkRefusal;
+use super::rules::network::forms::Written;
 use super::rules::network::plan::Plan;
-use super::rules::network::versions::ActiveNetwork;
+use super::rules::network::view::NetworkView;
+use bytes::Bytes;
 use leasehold_proto::v1;
 use std::collections::VecDeque;
+
+/// A plan, and its encoded form for the history of versions.
+pub(super) type Prepared = Result<(Plan, Bytes), NetworkRefusal>;
 
 /// The plans for the networks of one batch, in the order of its commands.
 #[derive(Debug, Default)]
 pub struct NetworkPlans {
-    /// The version that was active when they were made.
-    base_version: Option<u64>,
-    plans: VecDeque<Result<Plan, NetworkRefusal>>,
+    view: Option<NetworkView>,
+    pub(super) plans: VecDeque<Prepared>,
 }
 
 impl NetworkPlans {
-    /// `active` is called only if the batch has a network.
+    /// `view` is called only if the batch has a network.
     #[must_use]
-    pub fn of(batch: &CommandBatch, active: impl FnOnce() -> Option<ActiveNetwork>) -> Self {
-        let has_network = |command| {
-            matches!(
-                command,
-                &Command::ApplyNetwork { .. } | &Command::ChangeNetwork { .. }
-            )
-        };
-        if !batch.commands.iter().any(has_network) {
+    pub fn of(batch: &CommandBatch, view: impl FnOnce() -> NetworkView) -> Self {
+        let changes = Vec::from_iter(batch.commands.iter().filter_map(Change::of));
+        if changes.is_empty() {
             return Self::default();
         }
 
-        let active = active();
-        let plans = batch
-            .commands
-            .iter()
-            .filter_map(|command| plan(command, active.as_ref()));
+        let view = view();
         Self {
-            plans: plans.collect(),
-            base_version: active.as_ref().map(ActiveNetwork::version),
+            plans: changes.iter().map(|it| it.prepare(&view)).collect(),
+            view: Some(view),
         }
     }
 
-    pub(super) fn for_network(
-        &mut self,
-        network: &v1::Network,
-        active: Option<&ActiveNetwork>,
-    ) -> Result<Plan, NetworkRefusal> {
-        self.take(active)
-            .unwrap_or_else(|| Plan::of_network(network.clone()))
-    }
-
-    pub(super) fn for_difference(
-        &mut self,
-        difference: &v1::NetworkDifference,
-        active: Option<&ActiveNetwork>,
-    ) -> Result<Plan, NetworkRefusal> {
-        self.take(active)
-            .unwrap_or_else(|| Plan::of_difference(active, difference))
-    }
-
-    /// The plan for the next command with a network. `None` if there is none, or an earlier command of the batch has
-    /// changed the network.
-    fn take(&mut self, active: Option<&ActiveNetwork>) -> Option<Result<Plan, NetworkRefusal>> {
-        if self.base_version != active.map(ActiveNetwork::version) {
-            self.plans.clear();
+    /// The plan for the batch's next change. It is made again if the state has changed meanwhile.
+    pub(super) fn take(&mut self, change: Change<'_>, view: &NetworkView) -> Prepared {
+        match self.plans.pop_front() {
+            Some(prepared) if self.view.as_ref() == Some(view) => prepared,
+            _ => change.prepare(view),
         }
-        self.plans.pop_front()
     }
 }
 
-fn plan(command: &Command, active: Option<&ActiveNetwork>) -> Option<Result<Plan, NetworkRefusal>> {
-    match command {
-        Command::ApplyNetwork { network, .. } => Some(Plan::of_network(*network.clone())),
-        Command::ChangeNetwork { difference, .. } => Some(Plan::of_difference(active, difference)),
-        _ => None,
+/// The configuration in a command.
+#[derive(Clone, Copy)]
+pub(super) enum Change<'c> {
+    Whole(&'c v1::Network),
+    Difference(&'c v1::NetworkDifference),
+}
+
+impl<'c> Change<'c> {
+    fn of(command: &'c Command) -> Option<Self> {
+        match command {
+            Command::ApplyNetwork { network, .. } => Some(Self::Whole(network)),
+            Command::ChangeNetwork { difference, .. } => Some(Self::Difference(difference)),
+            _ => None,
+        }
+    }
+
+    fn prepare(self, view: &NetworkView) -> Prepared {
+        let plan = match self {
+            Self::Whole(network) => Plan::new(view, Written::parse(network.clone())?)?,
+            Self::Difference(difference) => Plan::of_difference(view, difference)?,
+        };
+        let version = plan.encode_version();
+        Ok((plan, version))
     }
 }

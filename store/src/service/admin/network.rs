@@ -231,9 +231,9 @@ impl AdminService {
         }
 
         let mut version = last_applied(&self.replica.lock().machine);
-        self.ensure_secret(accepted.network.to_wire()).await?;
+        self.ensure_secret(accepted.written().to_wire()).await?;
         if !response.unchanged {
-            version = self.add_version(accepted, request, caller).await?;
+            version = self.add_version(&accepted, request, caller).await?;
             response.version = version;
         } else if request.origin() == v1::VersionOrigin::File {
             self.propose(Command::AdoptVersion(version)).await?;
@@ -287,7 +287,7 @@ impl AdminService {
 
     async fn add_version(
         &self,
-        accepted: AcceptedNetwork,
+        accepted: &AcceptedNetwork,
         request: v1::ApplyNetworkRequest,
         caller: &Caller,
     ) -> Result<u64, Status> {
@@ -300,7 +300,7 @@ impl AdminService {
             note: request.note,
             origin: request.origin,
         };
-        let command = accepted.into_command(request.expected_version, about);
+        let command = accepted.to_command(request.expected_version, about);
 
         match self.propose(command).await? {
             Outcome::NetworkApplied { version } => {
@@ -318,27 +318,10 @@ impl AdminService {
         }
     }
 
-    /// The concrete form of a valid configuration.
-    async fn expand(&self, accepted: &Arc<Network>) -> Result<Arc<Network>, Status> {
-        let written = accepted.to_wire();
-        if written.auto.is_none() {
-            return Ok(Arc::clone(accepted));
-        }
-
-        let expanded = self.replica.lock().machine.expand(written);
-        in_background(move || match Network::try_from(expanded) {
-            Ok(network) => Ok(Arc::new(network)),
-            Err(errors) => Err(NetworkRefusal::Invalid(
-                errors.iter().map(ToString::to_string).collect(),
-            )),
-        })
-        .await
-    }
-
     /// The pools whose leases would end or move to another server.
     async fn preview(
         &self,
-        concrete: Arc<Network>,
+        accepted: Arc<AcceptedNetwork>,
         moves: Vec<[Arc<Host>; 2]>,
     ) -> Result<Vec<v1::PoolChange>, Status> {
         let replica = Arc::clone(&self.replica);
@@ -347,7 +330,7 @@ impl AdminService {
                 return Ok(Vec::new());
             };
 
-            let mut preview = Preview::new(&old, concrete.to_wire(), &moves);
+            let mut preview = Preview::new(&old, accepted.planned(), &moves);
             while replica.lock().machine.continue_preview(&mut preview) {}
             Ok(preview.into_changes())
         })
@@ -355,16 +338,12 @@ impl AdminService {
     }
 
     /// Checks a valid configuration against the store's hosts, and returns warnings about them.
-    async fn check_hosts(
-        &self,
-        accepted: &Arc<Network>,
-        concrete: &Arc<Network>,
-    ) -> Result<Vec<String>, Status> {
+    async fn check_hosts(&self, accepted: &Arc<AcceptedNetwork>) -> Result<Vec<String>, Status> {
         let (old, renumbered) = {
             let machine = &self.replica.lock().machine;
             (
                 machine.network().cloned(),
-                machine.fit_hosts(concrete).map_err(refusal)?,
+                machine.fit_hosts(accepted.planned()).map_err(refusal)?,
             )
         };
 
@@ -390,12 +369,11 @@ impl AdminService {
         }
 
         let accepted = Arc::clone(accepted);
-        let concrete = Arc::clone(concrete);
         in_background(move || {
             if let Some(old) = old {
-                check_store_hosts(&old, &hosts, &concrete, &renumbered)?;
+                check_store_hosts(&old, &hosts, accepted.planned(), &renumbered)?;
             }
-            Ok(accepted.hostname_warnings(hosts.iter()))
+            Ok(accepted.written().hostname_warnings(hosts.iter()))
         })
         .await
     }
@@ -405,8 +383,8 @@ impl AdminService {
         &self,
         network: v1::Network,
         request: &v1::ApplyNetworkRequest,
-    ) -> Result<(AcceptedNetwork, v1::ApplyNetworkAnswer), Status> {
-        let active = {
+    ) -> Result<(Arc<AcceptedNetwork>, v1::ApplyNetworkAnswer), Status> {
+        let view = {
             let machine = &self.replica.lock().machine;
             // The version number may already belong to a configuration that the store has lost.
             if machine.is_rolled_back()
@@ -417,11 +395,11 @@ impl AdminService {
             machine
                 .check_expected(request.expected_version)
                 .map_err(refusal)?;
-            machine.active_network()
+            machine.network_view()
         };
 
-        let accepted = in_background(move || accept_network(active.as_ref(), network)).await?;
-        let checked = Arc::clone(&accepted.network);
+        let accepted = Arc::new(in_background(move || accept_network(&view, network)).await?);
+        let checked = accepted.written();
         let unchanged = accepted.is_unchanged;
 
         if has_new_settings(checked.to_wire()) {
@@ -429,16 +407,16 @@ impl AdminService {
         }
 
         let active = self.replica.lock().machine.network().cloned();
-        refuse_past_dates(&checked, active.as_deref())?;
+        refuse_past_dates(checked, active.as_deref())?;
 
-        let concrete = self.expand(&checked).await?;
-        let host_warnings = self.check_hosts(&checked, &concrete).await?;
+        let host_warnings = self.check_hosts(&accepted).await?;
 
-        let moves = self.replica.lock().machine.renumbered_hosts(&concrete);
+        let planned = accepted.planned();
+        let moves = self.replica.lock().machine.renumbered_hosts(planned);
         let changes = if unchanged {
             Vec::new()
         } else {
-            self.preview(concrete, moves.clone()).await?
+            self.preview(Arc::clone(&accepted), moves.clone()).await?
         };
 
         let replica = self.replica.lock();
@@ -446,8 +424,8 @@ impl AdminService {
         let current = machine.network().map_or(0, |n| n.version);
 
         let reasons = [
-            lines::check_network(machine, &checked),
-            replica.check_lookups(&checked),
+            lines::check_network(machine, checked),
+            replica.check_lookups(checked),
         ]
         .concat();
         if !reasons.is_empty() {
@@ -459,11 +437,11 @@ impl AdminService {
         } else {
             None
         };
-        let displaced = describe_displaced(machine, &checked, &moves);
+        let displaced = describe_displaced(machine, checked, &moves);
 
-        let mut warnings = warnings::unknown_links(&replica, &checked);
-        warnings.extend(warnings::data_loss(machine, Some(&checked)));
-        warnings.extend(warnings::unselectable_links(&replica, &checked));
+        let mut warnings = warnings::unknown_links(&replica, checked);
+        warnings.extend(warnings::data_loss(machine, Some(checked)));
+        warnings.extend(warnings::unselectable_links(&replica, checked));
         warnings.extend(host_warnings);
 
         let response = v1::ApplyNetworkAnswer {

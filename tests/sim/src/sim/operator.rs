@@ -141,9 +141,9 @@ impl World {
             return command;
         };
 
-        let active = self.store.nodes[node].machine.active_network();
-        let accepted = accept_network(active.as_ref(), *network.clone());
-        match accepted.map(|accepted| accepted.into_command(0, Default::default())) {
+        let view = self.store.nodes[node].machine.network_view();
+        let accepted = accept_network(&view, *network.clone());
+        match accepted.map(|accepted| accepted.to_command(0, Default::default())) {
             Ok(change @ Command::ChangeNetwork { .. }) => {
                 self.operator.differences.push((change.clone(), command));
                 change

@@ -9,8 +9,7 @@
 
 mod parts;
 
-pub(super) use parts::is_server_name;
-pub use parts::server_name;
+pub use parts::{is_server_name, server_name};
 
 use leasehold_proto::v1;
 use std::collections::BTreeSet;

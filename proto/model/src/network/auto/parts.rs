@@ -288,7 +288,8 @@ pub fn server_name(shard: u32) -> String {
     format!("auto-{shard}")
 }
 
-pub(in crate::network) fn is_server_name(name: &str) -> bool {
+#[must_use]
+pub fn is_server_name(name: &str) -> bool {
     name.strip_prefix("auto-")
         .is_some_and(|n| !n.is_empty() && n.bytes().all(|b| b.is_ascii_digit()))
 }

@@ -1,7 +1,7 @@
 //! Gives a version and ids to a network that was validated without them.
 //!
 //! The result is that of [`Network::from_wire`] for a configuration that has them, which takes much longer in a large
-//! network. Only the checks that depend on them are repeated, and none if the network has these numbers already.
+//! network. [`Network::check_numbers`] repeats only the checks that depend on them.
 
 use super::checker::Checker;
 use super::relationships::check_unique_duid;
@@ -12,52 +12,20 @@ use leasehold_proto::types::{Duid, LinkId, PoolId, RelationshipId};
 use std::collections::BTreeSet;
 
 /// What the store assigns to a relationship.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ServerIds {
     pub relationship: RelationshipId,
     pub duid: Duid,
 }
 
 impl Network {
-    /// # Errors
-    /// The version makes the configuration too large.
-    pub fn with_version(
-        mut self,
-        version: u64,
-        limits: SizeLimits,
-    ) -> Result<Self, Vec<NetworkError>> {
-        if self.version == version {
-            return Ok(self);
-        }
-
+    pub fn set_version(&mut self, version: u64) {
         self.version = version;
         self.wire.version = version;
-        self.recheck(limits)
     }
 
     /// Gives each link and relationship its id, in file order. `[auto]` must have been expanded.
-    ///
-    /// # Errors
-    /// The ids make the configuration too large, or two relationships have the same DUID.
-    pub fn with_link_and_server_ids(
-        mut self,
-        links: &[LinkId],
-        servers: &[ServerIds],
-        limits: SizeLimits,
-    ) -> Result<Self, Vec<NetworkError>> {
-        let link_ids = self.wire.links.iter().map(|link| LinkId(link.id));
-        let has_servers = self
-            .wire
-            .relationships
-            .iter()
-            .zip(servers)
-            .all(|(own, server)| {
-                own.id == server.relationship.0 && own.server_duid == server.duid.as_bytes()
-            });
-        if has_servers && link_ids.eq(links.iter().copied()) {
-            return Ok(self);
-        }
-
+    pub fn set_link_and_server_ids(&mut self, links: &[LinkId], servers: &[ServerIds]) {
         let indexes = &mut self.indexes;
         for pool in &mut self.pools {
             pool.link = links[indexes.links[&pool.link]];
@@ -85,24 +53,10 @@ impl Network {
             self.wire.relationships[at].id = server.relationship.0;
             self.wire.relationships[at].server_duid = server.duid.as_bytes().to_vec();
         }
-
-        self.recheck(limits)
     }
 
     /// Gives each pool its id, in file order.
-    ///
-    /// # Errors
-    /// The ids make the configuration too large.
-    pub fn with_pool_ids(
-        mut self,
-        ids: &[PoolId],
-        limits: SizeLimits,
-    ) -> Result<Self, Vec<NetworkError>> {
-        let own_ids = self.wire.pools.iter().map(|pool| PoolId(pool.id));
-        if own_ids.eq(ids.iter().copied()) {
-            return Ok(self);
-        }
-
+    pub fn set_pool_ids(&mut self, ids: &[PoolId]) {
         for relationship in &mut self.relationships {
             for id in &mut relationship.pools {
                 *id = ids[self.indexes.pools[id]];
@@ -114,11 +68,11 @@ impl Network {
             self.wire.pools[at].id = id.0;
         }
         self.indexes.pools = ids.iter().copied().zip(0..).collect();
-
-        self.recheck(limits)
     }
 
-    fn recheck(self, limits: SizeLimits) -> Result<Self, Vec<NetworkError>> {
+    /// # Errors
+    /// The version and the ids make the configuration too large, or two relationships have the same DUID.
+    pub fn check_numbers(&self, limits: SizeLimits) -> Result<(), Vec<NetworkError>> {
         limits.check(&self.wire)?;
 
         let mut c = Checker::new(&self.wire);
@@ -128,7 +82,7 @@ impl Network {
         }
 
         if c.errors.is_empty() {
-            Ok(self)
+            Ok(())
         } else {
             Err(c.errors)
         }

@@ -662,7 +662,7 @@ fn numbering_gives_the_same_network_as_parsing_it_with_its_ids() {
 
     let mut wire = wire();
     fill_defaults(&mut wire);
-    let unnumbered = Network::from_wire(&wire).unwrap();
+    let mut numbered = Network::from_wire(&wire).unwrap();
 
     wire.version = 7;
     let mut links = Vec::new();
@@ -684,9 +684,9 @@ fn numbering_gives_the_same_network_as_parsing_it_with_its_ids() {
     wire.pools[0].id = 2;
     wire.pools[1].id = 1;
 
-    let numbered = unnumbered
-        .with_version(7, LIMITS)
-        .and_then(|network| network.with_link_and_server_ids(&links, &servers, LIMITS))
-        .and_then(|network| network.with_pool_ids(&[PoolId(2), PoolId(1)], LIMITS));
-    assert_eq!(numbered.unwrap(), Network::from_wire(&wire).unwrap());
+    numbered.set_version(7);
+    numbered.set_link_and_server_ids(&links, &servers);
+    numbered.set_pool_ids(&[PoolId(2), PoolId(1)]);
+    assert_eq!(numbered.check_numbers(LIMITS), Ok(()));
+    assert_eq!(numbered, Network::from_wire(&wire).unwrap());
 }

@@ -7,7 +7,7 @@ use crate::machine::command::QuarantineAction;
 use crate::machine::command::{Command, CommandBatch, JournalOffer};
 use crate::machine::format::Format;
 use crate::machine::outcome::{Applied, Audience, Change, Outcome};
-use crate::machine::prepared::NetworkPlans;
+use crate::machine::prepared::{self, NetworkPlans};
 use crate::machine::rules::hosts::fixed_leases::lift_decline;
 use crate::machine::rules::hosts::{edit, fixed_leases, replace};
 use crate::machine::rules::import::{self, Import, import_result};
@@ -247,11 +247,12 @@ impl Machine {
                 network,
                 about,
             } => {
-                let plan = networks.for_network(network, self.active_network().as_ref());
+                let plan = networks.take(prepared::Change::Whole(network), &self.network_view());
                 self.apply_network(*expected_version, plan, about, out)
             }
             Command::ChangeNetwork { difference, about } => {
-                let plan = networks.for_difference(difference, self.active_network().as_ref());
+                let change = prepared::Change::Difference(difference);
+                let plan = networks.take(change, &self.network_view());
                 self.apply_network(difference.base_version, plan, about, out)
             }
             Command::SaveSource(source) => versions::save_source(&mut self.cluster, source),

@@ -2,13 +2,15 @@
 
 use super::Machine;
 use crate::machine::format::STEP_MAX;
-use crate::machine::outcome::{Applied, Audience, NetworkRefusal, Outcome, invalid};
+use crate::machine::outcome::{Applied, Audience, NetworkRefusal, Outcome};
+use crate::machine::prepared::Prepared;
 use crate::machine::rules::hosts::find::{self, Renumbered};
 use crate::machine::rules::hosts::{edit, renumber};
-use crate::machine::rules::network::acceptance::{parse_unnumbered, parse_written};
 use crate::machine::rules::network::consequences::Preview;
-use crate::machine::rules::network::plan::{Concrete, Plan, Planned, Unchanged};
-use crate::machine::rules::network::versions::{self, ActiveNetwork, clear_ids};
+use crate::machine::rules::network::forms::{Expanded, Written, clear_numbers};
+use crate::machine::rules::network::plan::Plan;
+use crate::machine::rules::network::versions::{self, ActiveNetwork};
+use crate::machine::rules::network::view::NetworkView;
 use crate::machine::rules::network::{cleanup, install, rebalance};
 use crate::machine::rules::recovery::holds::{self, Origin};
 use crate::machine::rules::recovery::old_promises;
@@ -21,18 +23,11 @@ use leasehold_proto::types::FrontendId;
 use leasehold_proto::v1;
 use std::sync::Arc;
 
-/// A concrete configuration with its final ids.
-struct Numbered {
-    network: Network,
-    unchanged: Unchanged,
-    renumbered: Renumbered,
-}
-
 impl Machine {
     pub(super) fn apply_network(
         &mut self,
         expected_version: u64,
-        plan: Result<Plan, NetworkRefusal>,
+        prepared: Prepared,
         about: &v1::VersionNote,
         out: &mut Applied,
     ) -> Outcome {
@@ -43,20 +38,9 @@ impl Machine {
             return Outcome::NetworkRefused(refusal);
         }
 
-        let current = self.cluster.network.as_ref().map_or(0, |n| n.version);
-        let Plan {
-            network,
-            version: encoded,
-        } = match plan {
-            Ok(plan) => plan,
-            Err(refusal) => return Outcome::NetworkRefused(refusal),
-        };
-
-        let (concrete, written) = self.expand_planned(network);
-        let written = written.as_ref().map(Network::to_wire);
-        let network = match concrete.and_then(|concrete| self.number_network(concrete, current + 1))
-        {
-            Ok(network) => network,
+        let is_first = self.cluster.network.is_none();
+        let (plan, encoded) = match prepared {
+            Ok(prepared) => prepared,
             Err(refusal) => return Outcome::NetworkRefused(refusal),
         };
 
@@ -65,7 +49,12 @@ impl Machine {
         let is_unknown =
             self.cluster.accepts_handover() && !old.is_complete() && !old.is_network_vouched_for();
 
-        let version = self.activate_network(network, written.and_then(versions::unexpanded), out);
+        let written = plan.written.clone();
+        let version = match self.install_plan(plan, out) {
+            Ok(version) => version,
+            Err(refusal) => return Outcome::NetworkRefused(refusal),
+        };
+
         if is_unknown {
             old_promises::cover_network(&mut self.cluster, &self.pools, &self.reservations);
         }
@@ -79,9 +68,9 @@ impl Machine {
         }
 
         versions::save_written(&mut self.cluster, written);
-        versions::save_version(&mut self.cluster, encoded, about.clone());
+        versions::save_version(&mut self.cluster, version, encoded, about.clone());
 
-        if current == 0 && self.cluster.format.weighs_evidence() {
+        if is_first && self.cluster.format.weighs_evidence() {
             self.drop_unrelated_reports();
         }
         Outcome::NetworkApplied { version }
@@ -95,10 +84,11 @@ impl Machine {
         out: &mut Applied,
     ) {
         let wire = old.to_wire();
-        let written = old.to_unexpanded_wire();
+        let mut written = old.to_unexpanded_wire();
+        clear_numbers(&mut written);
         let newest_id = wire.relationships.iter().map(|r| r.id).max().unwrap_or(0);
         let is_sane = wire.auto.is_none() && newest_id < u32::MAX / 2 && old.version < u64::MAX / 2;
-        if !is_sane || parse_written(written.clone()).is_err() {
+        if !is_sane || Written::parse(written.clone()).is_err() {
             return;
         }
 
@@ -114,20 +104,17 @@ impl Machine {
             edit::remove_hosts(&mut self.host_writer(), &names, out);
         }
 
-        let version = old
-            .version
-            .max(self.cluster.network.as_ref().map_or(0, |n| n.version) + 1);
-        let numbered = parse_unnumbered(wire.clone())
-            .and_then(|concrete| self.number_network(concrete.into(), version));
-        let Ok(network) = numbered else {
+        let view = self.network_view();
+        let version = old.version.max(view.next_version());
+        let written = written.auto.is_some().then(|| Arc::new(written));
+        let installed = Expanded::parse(wire.clone())
+            .and_then(|expanded| Plan::of_expanded(&view, expanded, written.clone(), version))
+            .and_then(|plan| self.install_plan(plan, out));
+        if installed.is_err() {
             return;
-        };
+        }
 
-        self.activate_network(network, versions::unexpanded(&written), out);
-        versions::save_written(
-            &mut self.cluster,
-            written.auto.is_some().then_some(&written),
-        );
+        versions::save_written(&mut self.cluster, written);
         let note = "handed over after a restore".to_owned();
         let mut about = v1::VersionNote {
             at_unix_ms: self.cluster.unix_ms,
@@ -139,56 +126,7 @@ impl Machine {
         if self.cluster.format.records_origins() {
             about.set_origin(v1::VersionOrigin::Edit);
         }
-        versions::save_version(&mut self.cluster, None, about);
-    }
-
-    /// Replaces `[auto]` with relationships. Also returns the network as written, if it has `[auto]`.
-    fn expand_planned(
-        &self,
-        planned: Planned,
-    ) -> (Result<Concrete, NetworkRefusal>, Option<Network>) {
-        match planned {
-            Planned::Concrete(concrete) => (Ok(concrete), None),
-            Planned::Written(written) => {
-                let expanded = parse_unnumbered(self.expand(written.to_wire()));
-                (expanded.map(Concrete::from), Some(written))
-            }
-        }
-    }
-
-    /// Gives a version and ids to a concrete configuration.
-    fn number_network(
-        &mut self,
-        concrete: Concrete,
-        version: u64,
-    ) -> Result<Numbered, NetworkRefusal> {
-        let Concrete { network, unchanged } = concrete;
-
-        // A configuration that is invalid even without ids must not use up any.
-        let limits = self.cluster.format.size_limits();
-        let network = network.with_version(version, limits).map_err(invalid)?;
-        let renumbered = self.fit_hosts(&network)?;
-
-        let network = install::number_links_and_relationships(
-            &mut self.cluster,
-            &self.sessions,
-            &self.pools,
-            network,
-            &unchanged,
-        )?;
-        let network = install::number_pools(
-            &mut self.cluster,
-            &self.pools,
-            &self.ranges,
-            &self.leases,
-            network,
-            &unchanged,
-        )?;
-        Ok(Numbered {
-            network,
-            unchanged,
-            renumbered,
-        })
+        versions::save_active_version(&mut self.cluster, about);
     }
 
     /// Checks that the hosts of the store and of a new network can coexist, and returns those that it renumbers.
@@ -200,19 +138,22 @@ impl Machine {
         renumber::plan(&self.hosts, self.cluster.network.as_deref(), network)
     }
 
-    /// Activates a configuration whose ids have been assigned.
-    fn activate_network(
-        &mut self,
-        numbered: Numbered,
-        unexpanded: Option<v1::Unexpanded>,
-        out: &mut Applied,
-    ) -> u64 {
-        let Numbered {
-            network: mut numbered,
+    /// Activates a plan that was made for the current state, and returns its version.
+    fn install_plan(&mut self, mut plan: Plan, out: &mut Applied) -> Result<u64, NetworkRefusal> {
+        let renumbered = self.fit_hosts(&plan.network)?;
+        install::assign_ids(
+            &mut self.cluster,
+            &self.pools,
+            &self.ranges,
+            &self.leases,
+            &mut plan,
+        )?;
+
+        let Plan {
+            network: numbered,
             unchanged,
-            renumbered,
-        } = numbered;
-        numbered.unexpanded = unexpanded;
+            ..
+        } = plan;
         let version = numbered.version;
         let changes_deadlines = install::changes_deadlines(&self.pools, &numbered, &unchanged);
 
@@ -262,7 +203,7 @@ impl Machine {
             // Session deadlines depend on the pools.
             self.session_writer().schedule_sessions();
         }
-        version
+        Ok(version)
     }
 
     /// Performs the next rebalancing step, if any.
@@ -272,17 +213,14 @@ impl Machine {
             return Outcome::Rebalanced(None);
         };
 
-        let version = self.cluster.network.as_ref().map_or(0, |n| n.version) + 1;
-        let unexpanded = self
-            .cluster
-            .written
-            .as_deref()
-            .and_then(versions::unexpanded);
+        let view = self.network_view();
+        let written = self.cluster.written.clone();
+        let installed = Expanded::parse(next)
+            .and_then(|next| Plan::of_expanded(&view, next, written, view.next_version()))
+            .and_then(|plan| self.install_plan(plan, out));
 
-        match parse_unnumbered(next).and_then(|next| self.number_network(next.into(), version)) {
-            Ok(network) => {
-                Outcome::Rebalanced(Some(self.activate_network(network, unexpanded, out)))
-            }
+        match installed {
+            Ok(version) => Outcome::Rebalanced(Some(version)),
             Err(refusal) => Outcome::NetworkRefused(refusal),
         }
     }
@@ -319,7 +257,7 @@ impl Machine {
         self.pools.more_to_settle = budget == 0;
     }
 
-    /// The hosts, in the store or the file, whose suffixes resolve differently under a concrete configuration. Each
+    /// The hosts, in the store or the file, whose suffixes resolve differently under a planned configuration. Each
     /// is given before and after the change.
     #[must_use]
     pub fn renumbered_hosts(&self, new: &Network) -> Vec<[Arc<Host>; 2]> {
@@ -345,12 +283,8 @@ impl Machine {
         self.cluster.versions.get(&version)?.source.as_ref()
     }
 
-    /// The concrete form of a valid configuration, without ids.
     #[must_use]
-    pub fn expand(&self, written: &v1::Network) -> v1::Network {
-        let mut concrete =
-            rebalance::expand_valid(&self.cluster, &self.sessions, &self.pools, written);
-        clear_ids(&mut concrete);
-        concrete
+    pub fn network_view(&self) -> NetworkView {
+        NetworkView::of(&self.cluster, &self.sessions, &self.pools)
     }
 }

@@ -1,7 +1,8 @@
-//! Property test: a change that is logged as a difference has the same result as the whole network.
+//! A change that is logged as a difference has the same result as the whole network, and as its preview.
 
-use super::fixture::{Fixture, bits, network};
+use super::fixture::{Fixture, bits, frontend, network};
 use crate::machine::{Command, Outcome, accept_network};
+use leasehold_model::network::{Network, complete};
 use leasehold_proto::types::{Epoch, Prefix};
 use leasehold_proto::v1;
 use proptest::prelude::*;
@@ -138,23 +139,32 @@ impl File {
     }
 }
 
+/// A pool that grows into addresses that are still held gets another id than planned.
+fn without_pool_ids(network: &Network) -> v1::Network {
+    let mut wire = network.to_wire().clone();
+    wire.pools.iter_mut().for_each(|pool| pool.id = 0);
+    wire
+}
+
 /// Returns whether the network was applied.
-fn configure_both(whole: &mut Fixture, changed: &mut Fixture, wire: v1::Network) -> bool {
-    let Ok(accepted) = accept_network(changed.machine.active_network().as_ref(), wire) else {
+fn configure_both(whole: &mut Fixture, changed: &mut Fixture, mut wire: v1::Network) -> bool {
+    let Ok(accepted) = accept_network(&changed.machine.network_view(), wire.clone()) else {
         return false;
     };
-    let expected = whole.apply(vec![Command::ApplyNetwork {
-        expected_version: 0,
-        network: Box::new(accepted.network.to_wire().clone()),
-        about: Default::default(),
-    }]);
+    let active = whole.machine.active_network().map(|it| it.to_written());
+    complete(&mut wire, active.as_ref());
+    let expected = whole.configure(&wire);
 
-    let command = accepted.into_command(0, Default::default());
+    let command = accepted.to_command(0, Default::default());
     assert!(matches!(command, Command::ChangeNetwork { .. }));
     let applied = changed.apply(vec![command]);
 
     assert_eq!(applied.outcomes, expected.outcomes);
     assert_eq!(applied.events, expected.events);
+    assert_eq!(
+        without_pool_ids(changed.machine.network().unwrap()),
+        without_pool_ids(accepted.planned())
+    );
     matches!(applied.outcomes[..], [Outcome::NetworkApplied { .. }])
 }
 
@@ -187,6 +197,7 @@ proptest! {
         let mut whole = Fixture::new();
         let epochs = [whole.open("a"), whole.open("b")];
         let mut changed = whole.restarted();
+        whole.installs_everything = true;
         let mut file = File::default();
         file.edit(Step::Insert(0, first));
         prop_assert!(configure_both(&mut whole, &mut changed, file.to_wire()));
@@ -210,8 +221,8 @@ fn difference_from_another_version_is_refused() {
     let mut fx = Fixture::new();
     let mut wire = network();
     wire.pools[0].valid_lifetime_secs += 1;
-    let accepted = accept_network(fx.machine.active_network().as_ref(), wire).unwrap();
-    let change = accepted.into_command(0, Default::default());
+    let accepted = accept_network(&fx.machine.network_view(), wire).unwrap();
+    let change = accepted.to_command(0, Default::default());
 
     let outcomes = fx.apply(vec![change.clone(), change]).outcomes;
     assert!(
@@ -229,12 +240,59 @@ fn difference_from_another_version_is_refused() {
 #[test]
 fn whole_network_is_logged_while_the_cluster_is_in_format_6() {
     let mut fx = Fixture::in_format(6);
-    let accepted = accept_network(fx.machine.active_network().as_ref(), network()).unwrap();
-    let command = accepted.into_command(0, Default::default());
+    let accepted = accept_network(&fx.machine.network_view(), network()).unwrap();
+    let command = accepted.to_command(0, Default::default());
 
     assert!(matches!(command, Command::ApplyNetwork { .. }));
     assert_eq!(
         fx.apply(vec![command]).outcomes,
         [Outcome::NetworkApplied { version: 2 }]
     );
+}
+
+#[test]
+fn preview_refuses_the_duid_that_another_relationship_keeps() {
+    let fx = Fixture::new();
+    let kept = &fx.machine.network().unwrap().relationships[0].server_duid;
+    let mut wire = network();
+    wire.relationships.push(v1::Relationship {
+        name: "other".into(),
+        primary: "c".into(),
+        server_duid: kept.as_bytes().to_vec(),
+        ..Default::default()
+    });
+
+    let refusal = accept_network(&fx.machine.network_view(), wire).unwrap_err();
+    assert!(refusal.to_string().contains("server_duid"), "{refusal}");
+}
+
+#[test]
+fn plan_is_made_again_after_an_earlier_command_drains_a_frontend() {
+    let mut fx = Fixture::new();
+    let mut file = File {
+        has_auto: true,
+        ..File::default()
+    };
+    file.sites.push(Site {
+        name: 0,
+        subnet: 0,
+        pool_name: 0,
+        last: 40,
+        range_bits: 0,
+        lifetime_secs: 600,
+        is_on_second_pair: false,
+    });
+    let accepted = accept_network(&fx.machine.network_view(), file.to_wire()).unwrap();
+    let b = frontend("b");
+    let has_b = |network: &Network| network.relationships.iter().any(|it| it.has_partner(&b));
+    assert!(has_b(accepted.planned()));
+
+    let drain = Command::Drain {
+        frontend: b.clone(),
+        on: true,
+    };
+    fx.apply(vec![drain, accepted.to_command(0, Default::default())]);
+    let network = fx.machine.network().unwrap();
+    assert_eq!(network.version, accepted.planned().version);
+    assert!(!has_b(network));
 }

@@ -1,8 +1,8 @@
 //! Test fixture: a state machine with a manual clock, two partners and automatic batch numbering.
 
 use crate::machine::{
-    Applied, Audience, Bootstrap, Command, CommandBatch, Event, FORMAT_VERSION, Machine, Outcome,
-    invariants,
+    Applied, Audience, Bootstrap, Command, CommandBatch, Event, FORMAT_VERSION, Machine,
+    NetworkPlans, Outcome, invariants,
 };
 use leasehold_model::range_block::RangeBlock;
 use leasehold_model::session::{
@@ -29,6 +29,8 @@ pub(super) struct Fixture {
     pub(super) format: u32,
     /// Together with the log index, the entropy of each entry.
     pub(super) seed: Option<u64>,
+    /// Treats every link and pool of a new network as changed.
+    pub(super) installs_everything: bool,
     index: u64,
     now_ms: u64,
     sequences: BTreeMap<Epoch, u64>,
@@ -98,6 +100,7 @@ impl Fixture {
             machine: Machine::default(),
             format: FORMAT_VERSION,
             seed: Some(0),
+            installs_everything: false,
             index: 0,
             now_ms: now.as_millis(),
             sequences: BTreeMap::new(),
@@ -134,6 +137,7 @@ impl Fixture {
             machine,
             format: self.format,
             seed: self.seed,
+            installs_everything: false,
             index: self.index,
             now_ms: self.now_ms,
             sequences: self.sequences.clone(),
@@ -160,9 +164,17 @@ impl Fixture {
         };
         // Round-trip through the log encoding, so that every test exercises it.
         let batch = CommandBatch::decode(&batch.encode()).unwrap();
+        let mut networks = NetworkPlans::of(&batch, || self.machine.network_view());
+        if self.installs_everything {
+            for (plan, _) in networks.plans.iter_mut().flatten() {
+                plan.unchanged = Default::default();
+            }
+        }
+
+        let index = LogIndex(self.index);
         let (applied, changes) = self
             .machine
-            .apply_with_changes(LogIndex(self.index), &batch);
+            .apply_planned(index, &batch, &mut networks, true);
         self.changes
             .extend(changes.iter().map(|change| change.kind));
         invariants::check(&self.machine).unwrap();

@@ -44,32 +44,37 @@ mod sessions;
 mod unconfirmed;
 mod versions;
 
+use super::rules::network::forms::Written;
+use super::rules::network::plan::Plan;
 use super::{Machine, NetworkRefusal, Preview};
-use leasehold_model::network::Network;
+use leasehold_model::network::{Network, fill_defaults};
 use leasehold_proto::v1;
 
 impl Machine {
     fn concrete(&self, wire: &v1::Network) -> Network {
-        Network::from_wire(&self.expand(wire)).unwrap()
+        let mut wire = wire.clone();
+        fill_defaults(&mut wire);
+        let plan = Plan::new(&self.network_view(), Written::parse(wire).unwrap());
+        plan.unwrap().network
     }
 
     /// All steps of a configuration's preview.
     fn consequences(&self, wire: &v1::Network) -> Vec<v1::PoolChange> {
         let new = self.concrete(wire);
         let renumbered = self.renumbered_hosts(&new);
-        let mut preview = Preview::new(self.network().unwrap(), new.to_wire(), &renumbered);
+        let mut preview = Preview::new(self.network().unwrap(), &new, &renumbered);
         while self.continue_preview(&mut preview) {}
         preview.into_changes()
     }
 
     /// The checks that the leader makes before it proposes a configuration.
     fn check_network(&self, wire: &v1::Network) -> Result<(), NetworkRefusal> {
-        super::accept_network(self.active_network().as_ref(), wire.clone())?;
-        let new = self.concrete(wire);
-        let renumbered = self.fit_hosts(&new)?;
+        let accepted = super::accept_network(&self.network_view(), wire.clone())?;
+        let new = accepted.planned();
+        let renumbered = self.fit_hosts(new)?;
         let hosts = Vec::from_iter(self.hosts_after("").cloned());
         self.network().map_or(Ok(()), |old| {
-            super::check_store_hosts(old, &hosts, &new, &renumbered)
+            super::check_store_hosts(old, &hosts, new, &renumbered)
         })
     }
 }

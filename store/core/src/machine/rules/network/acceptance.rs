@@ -1,78 +1,107 @@
-//! The checks of a configuration that need no state, and so can run while others use the state machine.
+//! Checks and plans a configuration before it is proposed, while others use the state machine.
 
-use super::versions::{ActiveNetwork, clear_ids};
+use super::forms::{Written, clear_ids};
+use super::plan::Plan;
+use super::versions::ActiveNetwork;
+use super::view::NetworkView;
 use crate::machine::command::Command;
-use crate::machine::outcome::{NetworkRefusal, invalid};
-use leasehold_model::network::{
-    Network, check_complete, complete, difference, fill_implicit_defaults,
-};
+use crate::machine::outcome::NetworkRefusal;
+use leasehold_model::network::{Network, complete, difference, fill_implicit_defaults};
 use leasehold_proto::v1;
-use std::sync::Arc;
 
 /// A configuration that may be proposed.
 #[derive(Debug)]
 pub struct AcceptedNetwork {
-    /// As written, with its defaults filled in, so that the log entry means the same to every release.
-    pub network: Arc<Network>,
+    plan: Plan,
+    with_auto: Option<Written>,
     /// Applying it would leave the active configuration as it is.
     pub is_unchanged: bool,
-    /// `None` if there is no active configuration, or if a node might not understand a difference.
-    difference: Option<v1::NetworkDifference>,
+    change: Change,
+}
+
+/// What the log entry contains. Defaults are filled in, so that it means the same to every release.
+#[derive(Debug)]
+enum Change {
+    Difference(Box<v1::NetworkDifference>),
+    /// There is no active configuration, or a node might not understand a difference.
+    Whole(Box<v1::Network>),
 }
 
 impl AcceptedNetwork {
+    /// The configuration that would be active.
+    #[must_use]
+    pub fn planned(&self) -> &Network {
+        &self.plan.network
+    }
+
+    /// The configuration with the operator's own pools and relationships. Its ids mean nothing.
+    #[must_use]
+    pub fn written(&self) -> &Network {
+        let with_auto = self.with_auto.as_ref();
+        with_auto.map_or(self.planned(), Written::network)
+    }
+
     /// The command that applies it. `expected_version` must have been checked against the active configuration.
     #[must_use]
-    pub fn into_command(self, expected_version: u64, about: v1::VersionNote) -> Command {
-        match self.difference {
-            Some(difference) => Command::ChangeNetwork {
-                difference: Box::new(difference),
+    pub fn to_command(&self, expected_version: u64, about: v1::VersionNote) -> Command {
+        match &self.change {
+            Change::Difference(difference) => Command::ChangeNetwork {
+                difference: difference.clone(),
                 about,
             },
-            None => Command::ApplyNetwork {
+            Change::Whole(network) => Command::ApplyNetwork {
                 expected_version,
-                network: Box::new(self.network.to_wire().clone()),
+                network: network.clone(),
                 about,
             },
         }
     }
 }
 
-/// Fills in a configuration's defaults, and checks that it passes [`Network::accept`]. This is stricter than applying,
-/// where an entry must have the same outcome in every release.
+/// Fills in a configuration's defaults, checks that it passes [`Network::accept`], and plans it. This is stricter than
+/// applying, where an entry must have the same outcome in every release.
 ///
 /// # Errors
 /// Lists the problems found.
 pub fn accept_network(
-    active: Option<&ActiveNetwork>,
+    view: &NetworkView,
     mut wire: v1::Network,
 ) -> Result<AcceptedNetwork, NetworkRefusal> {
-    // The store assigns ids itself, by name.
-    let mut base = active.map(ActiveNetwork::to_written);
+    let mut base = view.active.as_ref().map(ActiveNetwork::to_written);
     base.iter_mut().for_each(clear_ids);
-    clear_ids(&mut wire);
 
     complete(&mut wire, base.as_ref());
-    check_complete(&wire).map_err(invalid)?;
-    let network = Network::accept(&wire).map_err(invalid)?;
+    let written = Written::accept(wire)?;
+    let wire = written.network().to_wire();
 
-    let difference = match (active, &base) {
-        (Some(active), Some(base)) if active.format.has_network_differences() => {
-            Some(difference::between(base, &wire))
+    let change = match &base {
+        Some(base) if view.format.has_network_differences() => {
+            Change::Difference(Box::new(difference::between(base, wire)))
         }
-        _ => None,
+        _ => Change::Whole(Box::new(wire.clone())),
     };
+    let is_unchanged = base.is_some_and(|base| has_same_effect(base, wire));
+
+    let with_auto = wire.auto.is_some().then(|| written.clone());
+    let plan = Plan::new(view, written)?;
+    plan.check_ids()?;
     Ok(AcceptedNetwork {
-        network: Arc::new(network),
-        is_unchanged: base.is_some_and(|base| has_same_effect(base, wire)),
-        difference,
+        plan,
+        with_auto,
+        is_unchanged,
+        change,
     })
 }
 
 /// Compares two configurations as written, without ids.
-fn has_same_effect(active: v1::Network, new: v1::Network) -> bool {
+fn has_same_effect(active: v1::Network, new: &v1::Network) -> bool {
+    // Most changes show here, before anything is copied.
+    if active.links != new.links {
+        return false;
+    }
+
     let active = canonical(active);
-    let mut new = canonical(new);
+    let mut new = canonical(new.clone());
 
     // An empty DUID means that the relationship keeps the one it has.
     for (new, active) in new.relationships.iter_mut().zip(&active.relationships) {
@@ -92,17 +121,4 @@ fn canonical(mut wire: v1::Network) -> v1::Network {
     wire.zones.sort_by(|a, b| a.name.cmp(&b.name));
     wire.definitions.sort_by(|a, b| a.name.cmp(&b.name));
     wire
-}
-
-/// Parses a configuration in a log entry, without its version and ids.
-pub(crate) fn parse_written(wire: v1::Network) -> Result<Network, NetworkRefusal> {
-    check_complete(&wire).map_err(invalid)?;
-    parse_unnumbered(wire)
-}
-
-/// Like [`parse_written`], for a configuration that is known to have its defaults.
-pub(crate) fn parse_unnumbered(mut wire: v1::Network) -> Result<Network, NetworkRefusal> {
-    wire.version = 0;
-    clear_ids(&mut wire);
-    Network::try_from(wire).map_err(invalid)
 }

@@ -6,25 +6,27 @@
 //! that move because another restricted pool admits them.
 
 use crate::machine::tables::{Cluster, LeaseTable, PoolState, PoolTable, ReservationTable};
+use hashbrown::{HashMap, HashSet};
 use leasehold_model::host::Host;
 use leasehold_model::network::{Network, resolved_hosts};
+use leasehold_model::pool::Pool;
 use leasehold_proto::lease::LeaseState;
-use leasehold_proto::types::{PoolId, Prefix};
+use leasehold_proto::types::{Duid, IaKind, LinkId, PoolId, Prefix};
 use leasehold_proto::{convert, v1};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// The addresses of a pool in the new configuration, and its server's DUID if that is known already.
+/// The addresses of a pool in the new configuration, and its server's DUID.
 struct NewPool<'w> {
     first: u128,
     last: u128,
-    server: Option<&'w [u8]>,
+    server: Option<&'w Duid>,
     /// Empty if the pool is open to all clients.
     classes: &'w [String],
 }
 
 /// By link, kind and length, in the order of addresses.
-type NewPools<'w> = BTreeMap<(&'w str, i32, u32), Vec<NewPool<'w>>>;
+type NewPools<'w> = HashMap<(LinkId, IaKind, u8), Vec<NewPool<'w>>>;
 
 /// Pools that are compared in one step.
 const POOLS_PER_STEP: usize = 2048;
@@ -34,7 +36,7 @@ pub struct Preview<'w> {
     offers: NewPools<'w>,
     same_classes: BTreeSet<&'w str>,
     /// The links and kinds of leases that get their first pool that is open to every new client.
-    newly_open: BTreeSet<(&'w str, i32)>,
+    newly_open: HashSet<(LinkId, IaKind)>,
     /// The hosts in the new file and the renumbered ones, until the first step has counted their leases.
     hosts: Vec<v1::Host>,
     reserved: BTreeMap<PoolId, u64>,
@@ -43,19 +45,19 @@ pub struct Preview<'w> {
 }
 
 impl<'w> Preview<'w> {
-    /// Indexes the concrete form of the new configuration, which needs no state.
+    /// Indexes the planned configuration, which needs no state.
     #[must_use]
-    pub fn new(old: &'w Network, new: &'w v1::Network, renumbered: &[[Arc<Host>; 2]]) -> Self {
+    pub fn new(old: &'w Network, planned: &'w Network, renumbered: &[[Arc<Host>; 2]]) -> Self {
+        let new = planned.to_wire();
         let mut hosts = resolved_hosts(new).into_owned();
         for [_, after] in renumbered {
             hosts.push(after.as_ref().into());
         }
 
-        let open_before = open_pools(&old.to_wire().pools);
         Self {
-            offers: new_pools(old, new),
+            offers: new_pools(planned),
             same_classes: same_classes(old, new),
-            newly_open: &open_pools(&new.pools) - &open_before,
+            newly_open: &open_pools(planned) - &open_pools(old),
             hosts,
             reserved: BTreeMap::new(),
             next_pool: PoolId(0),
@@ -86,7 +88,7 @@ impl<'w> Preview<'w> {
             }
 
             // Clients that no longer match their pool's classes stay in it unless another pool is open to them.
-            let link = (state.wire.link.as_str(), state.wire.kind);
+            let link = (state.pool.link, state.pool.kind);
             let same_classes = if self.newly_open.contains(&link) {
                 &no_classes
             } else {
@@ -94,7 +96,7 @@ impl<'w> Preview<'w> {
             };
             let offered = self
                 .offers
-                .get(&shape(&state.wire))
+                .get(&shape(&state.pool))
                 .map_or(&[][..], Vec::as_slice);
 
             let change = v1::PoolChange {
@@ -184,7 +186,7 @@ fn pool_change(
         .network
         .as_ref()
         .and_then(|n| n.relationship(state.pool.relationship));
-    let before = before.map(|relationship| relationship.server_duid.as_bytes());
+    let before = before.map(|relationship| &relationship.server_duid);
 
     let mut run_out = 0;
     let mut other_server = 0;
@@ -214,7 +216,7 @@ fn pool_change(
         let stays = |class: &String| {
             successor.classes.contains(class) && same_classes.contains(class.as_str())
         };
-        let admitted = &state.wire.classes;
+        let admitted = &state.pool.classes;
         if !successor.classes.is_empty() && (admitted.is_empty() || !admitted.iter().all(stays)) {
             by_class += active_between(pools, leases, id, first, last);
         }
@@ -237,32 +239,14 @@ fn pool_change(
     }
 }
 
-/// Indexes the pools of the new configuration.
-fn new_pools<'w>(old: &'w Network, new: &'w v1::Network) -> NewPools<'w> {
-    let mut servers = BTreeMap::new();
-    for server in &new.relationships {
-        servers.extend(
-            server
-                .pools
-                .iter()
-                .map(|pool| (pool.as_str(), duid_of(old, server))),
-        );
-    }
-
+fn new_pools(planned: &Network) -> NewPools<'_> {
     let mut offers = NewPools::new();
-    for pool in &new.pools {
-        let Ok((first, last)) = convert::pool_bounds(pool) else {
-            continue;
-        };
-
-        // Extend `last` to the last address of the pool's last prefix.
-        let unit = 1u128.checked_shl(128u32.saturating_sub(pool.length_bits));
-        let last = last | unit.map_or(u128::MAX, |unit| unit - 1);
-        let server = servers.get(pool.name.as_str()).copied().flatten();
+    for pool in &planned.pools {
+        let relationship = planned.relationship(pool.relationship);
         offers.entry(shape(pool)).or_default().push(NewPool {
-            first,
-            last,
-            server,
+            first: pool.geometry.first_bits(),
+            last: pool.geometry.last_bits(),
+            server: relationship.map(|relationship| &relationship.server_duid),
             classes: &pool.classes,
         });
     }
@@ -271,15 +255,6 @@ fn new_pools<'w>(old: &'w Network, new: &'w v1::Network) -> NewPools<'w> {
         pools.sort_unstable_by_key(|pool| pool.first);
     }
     offers
-}
-
-/// A relationship's server DUID in the new configuration, or `None` if one will be generated.
-fn duid_of<'w>(old: &'w Network, server: &'w v1::Relationship) -> Option<&'w [u8]> {
-    if !server.server_duid.is_empty() {
-        return Some(&server.server_duid);
-    }
-    let known = old.relationships.iter().find(|r| r.name == server.name)?;
-    Some(known.server_duid.as_bytes())
 }
 
 fn active_between(
@@ -305,14 +280,13 @@ fn active_between(
 }
 
 /// The links and kinds of leases that have a pool open to every new client.
-fn open_pools<'w>(pools: impl IntoIterator<Item = &'w v1::Pool>) -> BTreeSet<(&'w str, i32)> {
-    let open = pools
-        .into_iter()
-        .filter(|pool| pool.classes.is_empty() && !pool.renew_only);
-    open.map(|pool| (pool.link.as_str(), pool.kind)).collect()
+fn open_pools(network: &Network) -> HashSet<(LinkId, IaKind)> {
+    let pools = network.pools.iter();
+    let open = pools.filter(|pool| pool.classes.is_empty() && !pool.renew_only);
+    open.map(|pool| (pool.link, pool.kind)).collect()
 }
 
 /// The link, kind and prefix length, which a pool must share with another to inherit its leases.
-fn shape(pool: &v1::Pool) -> (&str, i32, u32) {
-    (&pool.link, pool.kind, pool.length_bits)
+fn shape(pool: &Pool) -> (LinkId, IaKind, u8) {
+    (pool.link, pool.kind, pool.geometry.length_bits())
 }

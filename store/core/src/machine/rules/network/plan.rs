@@ -1,47 +1,33 @@
-//! Works out a configuration change from the active network alone, so that little is left to do under the lock.
+//! Works out what a configuration becomes when it is applied. A plan is a pure function of the configuration and a
+//! [`NetworkView`], so the leader previews the same plan that every node then installs, and neither needs the lock.
 //!
-//! The plan for a difference predicts the ids that `install` will assign, and notes which items stay as they are.
-//! `install` still decides, and corrects a wrong prediction.
+//! One decision is left to `install`: a pool can keep its id only if nothing else holds the addresses by which it
+//! grows, which depends on the ranges and leases.
 
-use super::acceptance::parse_written;
-use super::install::kept_server;
-use super::versions::{ActiveNetwork, encode_version};
-use crate::machine::outcome::NetworkRefusal;
+use super::forms::{Expanded, Written};
+use super::ids::Ids;
+use super::versions::{encode_version, unexpanded};
+use super::view::NetworkView;
+use crate::machine::outcome::{NetworkRefusal, invalid};
 use bytes::Bytes;
 use leasehold_model::network::{Link, Network, difference};
 use leasehold_model::pool::Pool;
-use leasehold_proto::types::{LinkId, PoolId};
 use leasehold_proto::v1;
+use std::sync::Arc;
 
-/// A valid configuration that an operator applies.
 #[derive(Debug)]
 pub(crate) struct Plan {
-    pub(crate) network: Planned,
-    /// The encoded form for the history of versions, if its version and server DUIDs are known already.
-    pub(crate) version: Option<Bytes>,
-}
-
-#[derive(Debug)]
-pub(crate) enum Planned {
-    /// It has `[auto]`, whose expansion depends on the frontends that are up.
-    Written(Network),
-    Concrete(Concrete),
-}
-
-/// A configuration without `[auto]`. Its ids are missing or predicted.
-#[derive(Debug)]
-pub(crate) struct Concrete {
+    /// Expanded, with its version, ids and server DUIDs.
     pub(crate) network: Network,
+    /// The configuration as written, if it has `[auto]`.
+    pub(crate) written: Option<Arc<v1::Network>>,
     pub(crate) unchanged: Unchanged,
-}
-
-impl From<Network> for Concrete {
-    fn from(network: Network) -> Self {
-        Self {
-            network,
-            unchanged: Unchanged::default(),
-        }
-    }
+    /// The highest id once links and relationships have theirs.
+    pub(super) last_id: u32,
+    /// Whether the network is valid with their ids, and with those of the pools. An entry that fails these checks has
+    /// still used up the ids, as in earlier releases.
+    pub(super) with_server_ids: Result<(), NetworkRefusal>,
+    pub(super) with_pool_ids: Result<(), NetworkRefusal>,
 }
 
 /// By position, the links and pools that are known to equal the active ones, including their ids.
@@ -51,9 +37,92 @@ pub(crate) struct Unchanged {
     pools: Vec<bool>,
 }
 
+impl Plan {
+    pub(crate) fn new(view: &NetworkView, written: Written) -> Result<Self, NetworkRefusal> {
+        let wire = written.network().to_wire();
+        let with_auto = wire.auto.is_some().then(|| Arc::new(wire.clone()));
+
+        let before = view.network().map(Network::to_wire);
+        let expanded =
+            written.expand(|wire| view.availability.expand(wire, before, view.format))?;
+        Self::of_expanded(view, expanded, with_auto, view.next_version())
+    }
+
+    pub(crate) fn of_difference(
+        view: &NetworkView,
+        change: &v1::NetworkDifference,
+    ) -> Result<Self, NetworkRefusal> {
+        let wrong_base = || {
+            let error = difference::WrongBase(change.base_version);
+            NetworkRefusal::Invalid(vec![error.to_string()])
+        };
+        let active = view.active.as_ref().ok_or_else(wrong_base)?;
+        let wire = difference::apply(active.written(), change).map_err(|_| wrong_base())?;
+        Self::new(view, Written::parse(wire)?)
+    }
+
+    /// `written` is the configuration with `[auto]` from which this one was expanded, if any.
+    pub(crate) fn of_expanded(
+        view: &NetworkView,
+        expanded: Expanded,
+        written: Option<Arc<v1::Network>>,
+        version: u64,
+    ) -> Result<Self, NetworkRefusal> {
+        let limits = view.format.size_limits();
+        let check = |network: &Network| network.check_numbers(limits).map_err(invalid);
+
+        let mut network = expanded.with_version(version);
+        check(&network)?;
+        network.unexpanded = written.as_deref().and_then(unexpanded);
+
+        let mut ids = Ids::new(view);
+        let links = ids.of_links(&network);
+        let servers = ids.of_servers(&network);
+        network.set_link_and_server_ids(&links, &servers);
+        let with_server_ids = check(&network);
+        let last_id = ids.last;
+
+        network.set_pool_ids(&ids.of_pools(&network));
+        let with_pool_ids = check(&network);
+
+        // Older formats update a pool with each configuration, even if it is unchanged.
+        let unchanged = match view.network() {
+            Some(old) if view.format.has_network_differences() => Unchanged::between(old, &network),
+            _ => Unchanged::default(),
+        };
+        Ok(Self {
+            network,
+            written,
+            unchanged,
+            last_id,
+            with_server_ids,
+            with_pool_ids,
+        })
+    }
+
+    /// Fails if the ids or server DUIDs make the configuration invalid.
+    pub(super) fn check_ids(&self) -> Result<(), NetworkRefusal> {
+        self.with_server_ids.clone()?;
+        self.with_pool_ids.clone()
+    }
+
+    pub(crate) fn encode_version(&self) -> Bytes {
+        encode_version(&self.network, self.written.as_deref())
+    }
+}
+
 impl Unchanged {
-    pub(crate) fn has_link(&self, position: usize) -> bool {
-        self.links.get(position) == Some(&true)
+    fn between(old: &Network, new: &Network) -> Self {
+        let is_same_link = |link: &Link| old.link(link.id) == Some(link);
+        let is_same_pool = |(pool, wire): (&Pool, &v1::Pool)| {
+            old.pool(pool.id) == Some(pool) && old.wire_pool(pool.id) == Some(wire)
+        };
+        let pools = new.pools.iter().zip(&new.to_wire().pools);
+
+        Self {
+            links: new.links.iter().map(is_same_link).collect(),
+            pools: pools.map(is_same_pool).collect(),
+        }
     }
 
     pub(crate) fn has_pool(&self, position: usize) -> bool {
@@ -64,102 +133,7 @@ impl Unchanged {
     pub(crate) fn other_links<'n>(&self, network: &'n Network) -> impl Iterator<Item = &'n Link> {
         let links = network.links.iter().enumerate();
         links
-            .filter(|(at, _)| !self.has_link(*at))
+            .filter(|(at, _)| self.links.get(*at) != Some(&true))
             .map(|(_, link)| link)
-    }
-}
-
-impl Plan {
-    pub(crate) fn of_network(written: v1::Network) -> Result<Self, NetworkRefusal> {
-        let network = parse_written(written)?;
-        Ok(Self {
-            network: match network.auto {
-                Some(_) => Planned::Written(network),
-                None => Planned::Concrete(network.into()),
-            },
-            version: None,
-        })
-    }
-
-    pub(crate) fn of_difference(
-        active: Option<&ActiveNetwork>,
-        change: &v1::NetworkDifference,
-    ) -> Result<Self, NetworkRefusal> {
-        let wrong_base = || {
-            let error = difference::WrongBase(change.base_version);
-            NetworkRefusal::Invalid(vec![error.to_string()])
-        };
-        let active = active.ok_or_else(wrong_base)?;
-        let without_ids = || {
-            let written = difference::apply(active.written(), change).map_err(|_| wrong_base())?;
-            Self::of_network(written)
-        };
-
-        let plan = without_ids()?;
-        let Planned::Concrete(Concrete { network, .. }) = plan.network else {
-            return Ok(plan);
-        };
-        // A prediction rarely fails, so it takes the network instead of a copy.
-        predict(active, network).map_or_else(without_ids, Ok)
-    }
-}
-
-/// `None` if a relationship is new, because its DUID is not known yet, or if the ids make the network invalid.
-fn predict(active: &ActiveNetwork, network: Network) -> Option<Plan> {
-    let old = &active.concrete;
-    let mut last_id = active.last_id;
-    let mut new_id = || {
-        last_id = last_id.saturating_add(1);
-        last_id
-    };
-
-    let written = network
-        .relationships
-        .iter()
-        .zip(&network.to_wire().relationships);
-    let servers = written.map(|(relationship, wire)| kept_server(old, relationship, wire));
-    let servers = servers.collect::<Option<Vec<_>>>()?;
-    let version = encode_version(network.to_wire().clone(), old.version + 1, &servers);
-
-    let links = Vec::from_iter(network.links.iter().map(|link| {
-        let same = old.link_named(&link.name);
-        same.map_or_else(|| LinkId(new_id()), |same| same.id)
-    }));
-    let limits = active.format.size_limits();
-    let network = network.with_version(old.version + 1, limits).ok()?;
-    let network = network
-        .with_link_and_server_ids(&links, &servers, limits)
-        .ok()?;
-
-    let pools = Vec::from_iter(network.pools.iter().map(|pool| {
-        let same = same_start(old, pool);
-        same.map_or_else(|| PoolId(new_id()), |same| same.id)
-    }));
-    let network = network.with_pool_ids(&pools, limits).ok()?;
-
-    let unchanged = compare(old, &network);
-    Some(Plan {
-        network: Planned::Concrete(Concrete { network, unchanged }),
-        version: Some(version),
-    })
-}
-
-/// The active pool that `pool` probably continues.
-fn same_start<'n>(old: &'n Network, pool: &Pool) -> Option<&'n Pool> {
-    old.pool_of(pool.geometry.prefix_at(0)).filter(|old| {
-        (old.kind, old.link, old.relationship) == (pool.kind, pool.link, pool.relationship)
-            && old.geometry.eq_ignoring_end(&pool.geometry)
-    })
-}
-
-fn compare(old: &Network, new: &Network) -> Unchanged {
-    let is_same_pool = |(pool, wire): (&Pool, &v1::Pool)| {
-        old.pool(pool.id) == Some(pool) && old.wire_pool(pool.id) == Some(wire)
-    };
-    let pools = new.pools.iter().zip(&new.to_wire().pools);
-
-    Unchanged {
-        links: Vec::from_iter(new.links.iter().map(|link| old.link(link.id) == Some(link))),
-        pools: pools.map(is_same_pool).collect(),
     }
 }

@@ -3,12 +3,12 @@
 //!
 //! Automatic changes (`rebalance`) also increment the version, but are not retained.
 
-use crate::machine::format::Format;
+use super::forms::clear_ids;
 use crate::machine::outcome::{NetworkRefusal, Outcome};
 use crate::machine::tables::{Cluster, RowKey};
 use bytes::Bytes;
 use hashbrown::HashSet;
-use leasehold_model::network::{Network, ServerIds, difference};
+use leasehold_model::network::{Network, difference};
 use leasehold_proto::v1;
 use prost::Message;
 use std::collections::BTreeMap;
@@ -25,15 +25,8 @@ pub const SOURCE_BYTES_MAX: usize = 4 << 20;
 /// Sources have a separate limit, so that comments never shorten the rollback history.
 const ALL_SOURCES_BYTES_MAX: usize = 16 << 20;
 
-/// Stores the configuration as written if it has `[auto]`. Otherwise it equals the active one, and `wire` is `None`.
-pub(crate) fn save_written(cluster: &mut Cluster, wire: Option<&v1::Network>) {
-    let written = wire.map(|wire| {
-        let mut written = wire.clone();
-        clear_ids(&mut written);
-        written.version = 0;
-        Arc::new(written)
-    });
-
+/// Stores the configuration as written if it has `[auto]`. Otherwise it equals the active one, and `written` is `None`.
+pub(crate) fn save_written(cluster: &mut Cluster, written: Option<Arc<v1::Network>>) {
     if cluster.written != written {
         cluster.written = written;
         cluster.touch(RowKey::Written);
@@ -53,12 +46,17 @@ pub(crate) fn unexpanded(written: &v1::Network) -> Option<v1::Unexpanded> {
 }
 
 /// The active configuration. It can be read without the state machine's lock.
+#[derive(Debug)]
 pub struct ActiveNetwork {
     pub(super) concrete: Arc<Network>,
     written: Option<Arc<v1::Network>>,
-    /// The highest id that was assigned to a link, pool or relationship.
-    pub(super) last_id: u32,
-    pub(super) format: Format,
+}
+
+impl PartialEq for ActiveNetwork {
+    /// Both parts are replaced together.
+    fn eq(&self, other: &Self) -> bool {
+        Arc::ptr_eq(&self.concrete, &other.concrete)
+    }
 }
 
 impl ActiveNetwork {
@@ -66,8 +64,6 @@ impl ActiveNetwork {
         Some(Self {
             concrete: cluster.network.clone()?,
             written: cluster.written.clone(),
-            last_id: cluster.next_id,
-            format: cluster.format,
         })
     }
 
@@ -89,6 +85,10 @@ impl ActiveNetwork {
             Some(written) => with_ids_of(concrete, written),
             None => concrete.clone(),
         }
+    }
+
+    fn encode(&self) -> Bytes {
+        encode_version(&self.concrete, self.written.as_deref())
     }
 
     /// Like [`Self::to_written`], with only some links and their pools, and without hosts.
@@ -157,11 +157,10 @@ fn with_ids_of(concrete: &v1::Network, written: &v1::Network) -> v1::Network {
         pool.id = pools.get(pool.name.as_str()).copied().unwrap_or(0);
     }
 
-    copy_server_ids(concrete, &mut out);
-    out
+    with_server_ids(concrete, out)
 }
 
-fn copy_server_ids(concrete: &v1::Network, written: &mut v1::Network) {
+fn with_server_ids(concrete: &v1::Network, mut written: v1::Network) -> v1::Network {
     for relationship in &mut written.relationships {
         if let Some(numbered) = concrete
             .relationships
@@ -172,49 +171,33 @@ fn copy_server_ids(concrete: &v1::Network, written: &mut v1::Network) {
             relationship.server_duid.clone_from(&numbered.server_duid);
         }
     }
+    written
 }
 
-pub(crate) fn clear_ids(wire: &mut v1::Network) {
-    for link in &mut wire.links {
-        link.id = 0;
-    }
-    for pool in &mut wire.pools {
-        pool.id = 0;
-    }
-    for relationship in &mut wire.relationships {
-        relationship.id = 0;
-    }
+/// The form in which the history keeps a version: as written, with its number and server DUIDs.
+pub(super) fn encode_version(concrete: &Network, written: Option<&v1::Network>) -> Bytes {
+    let concrete = concrete.to_wire();
+    let mut wire = with_server_ids(concrete, written.unwrap_or(concrete).clone());
+
+    wire.version = concrete.version;
+    clear_ids(&mut wire);
+    wire.encode_to_vec().into()
 }
 
-/// A configuration as written, in the form in which the history of versions keeps it. `servers` are those of its
-/// relationships.
-pub(super) fn encode_version(
-    mut written: v1::Network,
+/// Adds a version to the history, dropping the oldest ones beyond the limits. `network` is from [`encode_version`].
+pub(crate) fn save_version(
+    cluster: &mut Cluster,
     version: u64,
-    servers: &[ServerIds],
-) -> Bytes {
-    written.version = version;
-    clear_ids(&mut written);
-    for (relationship, server) in written.relationships.iter_mut().zip(servers) {
-        relationship.server_duid = server.duid.as_bytes().to_vec();
-    }
-    written.encode_to_vec().into()
-}
-
-/// Saves the active configuration, dropping the oldest versions beyond the limits. `encoded` saves the time for
-/// [`encode_version`].
-pub(crate) fn save_version(cluster: &mut Cluster, encoded: Option<Bytes>, about: v1::VersionNote) {
+    network: Bytes,
+    about: v1::VersionNote,
+) {
     if !cluster.format.keeps_versions() {
         return;
     }
-    let Some(active) = ActiveNetwork::of(cluster) else {
-        return;
-    };
 
-    let version = active.version();
     let row = v1::VersionRow {
         about: Some(about),
-        network: encoded.unwrap_or_else(|| encode_version(active.to_written(), version, &[])),
+        network,
         source: None,
     };
     cluster.versions.insert(version, Arc::new(row));
@@ -276,7 +259,13 @@ pub(crate) fn adopt(cluster: &mut Cluster, version: u64) -> Outcome {
 /// back their first change.
 pub(crate) fn save_initial_version(cluster: &mut Cluster) {
     if cluster.versions.is_empty() {
-        save_version(cluster, None, v1::VersionNote::default());
+        save_active_version(cluster, v1::VersionNote::default());
+    }
+}
+
+pub(crate) fn save_active_version(cluster: &mut Cluster, about: v1::VersionNote) {
+    if let Some(active) = ActiveNetwork::of(cluster) {
+        save_version(cluster, active.version(), active.encode(), about);
     }
 }
 
