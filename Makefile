@@ -128,6 +128,9 @@ apt-repository: ## a signed APT repository of dist/*.deb, in dist/apt (GPG_KEY=F
 	@$(SETUP) apt-repository
 	scripts/package/apt-repository.sh "$(DIST)" "$$GPG_KEY"
 
+image: ## the container image of the tarball in dist/, saved there too (needs Docker)
+	scripts/package/image.sh
+
 ##@ Parts of the long suites, for longer or repeated runs
 
 soak: ## the simulation with new seeds (SOAK_SECS=600, or SOAK_SEEDS)

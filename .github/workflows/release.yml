@@ -44,3 +44,25 @@ jobs:
           name: leasehold-${{ github.ref_name }}
           path: dist
           if-no-files-found: error
+
+  # Docker is not available inside the container of the first job.
+  image:
+    needs: packages
+    runs-on: ubuntu-latest
+    timeout-minutes: 15
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - uses: actions/download-artifact@v4
+        with:
+          name: leasehold-${{ github.ref_name }}
+          path: dist
+      - run: make image
+      - run: sha256sum leasehold-*-image.tgz >>SHA256SUMS
+        working-directory: dist
+      - uses: actions/upload-artifact@v4
+        with:
+          name: leasehold-${{ github.ref_name }}
+          path: dist
+          overwrite: true

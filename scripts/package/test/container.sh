@@ -81,12 +81,13 @@ renews_certificate() { # site directory
 part_container() {
     local here=$work/clone name
     mkdir -p "$here"
-    cp -r --parents .dockerignore deploy/container/{Containerfile,compose.yaml,ready.sh} "$here"
+    cp -r --parents .dockerignore Makefile scripts/package/image.sh deploy/container/{Containerfile,compose.yaml,ready.sh} "$here"
     cp -r "$DIST" "$here/dist"
     # Keep the markers out of the real /dev/shm.
     mount -t tmpfs none /dev/shm
     start_podman
     page here getting-started Containers 1
+    check "the saved image loads" podman load --input "$here"/dist/leasehold-*-image.tgz
     within 60 "fe-a is unhealthy without a network configuration" is_unhealthy fe-a
     here=$here/deploy/container page here getting-started Containers 2
     for name in store-1 store-2 store-3 fe-a fe-b; do within 60 "$name is healthy" is_healthy $name; done
