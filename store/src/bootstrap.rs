@@ -259,7 +259,7 @@ fn log_restored(replica: &Replica, total: usize, incarnation: u16, without_waiti
             "cluster restored: waiting for the frontends to hand over the network configuration and leases"
         );
     } else if held_until == ClusterTime::NEVER {
-        // Log reference: The cluster was restored, and new leases are suspended indefinitely because a pool has
+        // Log reference: The cluster was restored, and pools are closed indefinitely because a pool has
         // unlimited autonomy or lifetimes. If the frontends cannot hand over their leases, see
         // docs/guides/recovery.md#overrides.
         tracing::warn!(
@@ -267,20 +267,20 @@ fn log_restored(replica: &Replica, total: usize, incarnation: u16, without_waiti
             rows = total,
             incarnation,
             ?not_held,
-            "cluster restored, but new leases are suspended indefinitely because a pool has unlimited \
+            "cluster restored, but pools are closed indefinitely because a pool has unlimited \
              autonomy or lifetimes; only the pools in `not_held` serve new clients"
         );
     } else {
-        // Log reference: The cluster was restored. New leases are suspended for up to `held_for_secs`, except
-        // in the pools listed in `not_held`. See docs/guides/recovery.md.
+        // Log reference: The cluster was restored. Pools are closed to new clients for up to `held_for_secs`, except
+        // those listed in `not_held`. See docs/guides/recovery.md.
         tracing::warn!(
             event = "restored",
             rows = total,
             incarnation,
             held_for_secs = held_for.as_secs(),
             ?not_held,
-            "cluster restored: known leases can be renewed; pools that are not in `not_held` assign no new \
-             leases until the frontends have handed over or the old cluster's leases have expired"
+            "cluster restored: known leases can be renewed; pools that are not in `not_held` are closed to new \
+             clients until the frontends have handed over or the old cluster's leases have expired"
         );
     }
 }

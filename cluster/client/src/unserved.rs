@@ -190,7 +190,7 @@ const fn advice(reason: Reason) -> &'static str {
             "add such a pool, or check whether the pools have `renew_only` or `empty_by`, or require a class or Prefix Exclude"
         }
         Reason::NoFreeRange => {
-            "make the client retry, unless `leasehold pools` shows that space is withheld, or on hold after a restore"
+            "make the client retry, unless `leasehold pools` shows that space is closed"
         }
         Reason::ReservationUnavailable => {
             "see `leasehold hosts --waiting`, or run `leasehold find` with the host's name to see who has the lease"
@@ -224,7 +224,7 @@ const fn advice(reason: Reason) -> &'static str {
         }
         Reason::NotOnLink => "restart the client, so that it asks for a new lease",
         Reason::LeaseNotRenewed => {
-            "restart the client, so that it asks for a new lease, unless `leasehold pools` shows a hold after a restore"
+            "restart the client, so that it asks for a new lease, unless `leasehold pools` shows that the pool is closed after a restore"
         }
         Reason::StoreUnreachable | Reason::NotReady => {
             "see `leasehold status`, then make the client retry"

@@ -45,7 +45,7 @@ impl Replica {
                 tracing::warn!(
                     event = "blank_cluster",
                     %frontend,
-                    "a frontend has served another cluster, so its pools are on hold: leave the frontends \
+                    "a frontend has served another cluster, so its pools are closed: leave the frontends \
                      running and run `leasehold recover`"
                 );
                 format!("session {} belongs to another cluster", session.epoch)

@@ -81,7 +81,7 @@ fn restored_backup_has_all_committed_leases_and_clients_keep_renewing() {
     until(&mut cluster, "the restored cluster", |cluster| {
         check_contains(
             String::from_utf8_lossy(&admin(cluster, &["status", "--check"]).stdout).into(),
-            "on hold after a restore",
+            "closed to new clients after a restore",
         )
     });
     until(&mut cluster, "service", |cluster| {

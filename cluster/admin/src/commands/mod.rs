@@ -140,10 +140,10 @@ pub(crate) enum Action {
     ///
     /// `usage`, `in use`: space that is leased, reserved, registered or not yet reusable.
     ///
-    /// `available`: the rest of the pool, except what is withheld or closed. In JSON, it includes both.
+    /// `available`: the rest of the pool, except what is closed. In JSON, it includes that.
     ///
-    /// `notes`: restrictions on new leases. The space of a frontend that is down is `withheld`, and once its session
-    /// has ended, `closed` for a while. A pool is `shrinking` while it has leases beyond its new end.
+    /// `notes`: restrictions on new leases. Space is `closed` to new clients while its frontend is down, and for a
+    /// while after a crash or a restore. A pool is `shrinking` while it has leases beyond its new end.
     ///
     /// With --wide, counts are exact and there are more columns:
     ///

@@ -211,9 +211,9 @@ fn notes(pool: &v1::PoolInfo, now_ms: u64, format_count: fn(u128) -> String) -> 
         };
         let ends = match pool.restore_hold_until_ms {
             0 => String::new(),
-            until_ms => format!(" (ends {})", when(until_ms, now_ms)),
+            until_ms => format!(" (reopens {})", when(until_ms, now_ms)),
         };
-        notes.push(format!("{extent}on hold after a restore{ends}"));
+        notes.push(format!("{extent}closed after a restore{ends}"));
     }
 
     let quarantined = in_state(pool, v1::LeaseState::Abandoned);
@@ -227,12 +227,15 @@ fn notes(pool: &v1::PoolInfo, now_ms: u64, format_count: fn(u128) -> String) -> 
             0 => String::new(),
             first_ms => reopens(first_ms, pool.closed_last_ms, now_ms),
         };
-        notes.push(format!("{} closed{reopens}", format_count(closed)));
+        notes.push(format!(
+            "{} closed after a crash{reopens}",
+            format_count(closed)
+        ));
     }
 
     for space in pool.withheld.iter().filter(|space| !space.closed) {
         notes.push(format!(
-            "{} withheld by {} (reopens {})",
+            "{} closed while {} is down (reopens {})",
             format_count(count(&space.count)),
             space.frontend,
             when(space.until_ms, now_ms)

@@ -113,7 +113,7 @@ fn format_fields(status: &v1::StatusAnswer, wide: bool) -> String {
         ]);
     }
     if status.grants_held_until_ms > status.cluster_time_ms {
-        fields.add_row(["restore hold".to_owned(), restore_hold(status)]);
+        fields.add_row(["closed by restore".to_owned(), restore_hold(status)]);
     }
 
     text(&fields)
@@ -163,7 +163,7 @@ fn format_relationships(status: &v1::StatusAnswer) -> String {
 
 fn restore_hold(status: &v1::StatusAnswer) -> String {
     let duration = |until: u64| match until {
-        u64::MAX => "until an operator overrides the hold".to_owned(),
+        u64::MAX => "until an operator opens it".to_owned(),
         until => format!(
             "for another {}",
             format_millis(until.saturating_sub(status.cluster_time_ms))
@@ -177,9 +177,9 @@ fn restore_hold(status: &v1::StatusAnswer) -> String {
             .iter()
             .any(|pool| configured_name(pool) == name);
         let what = if is_partly_open {
-            "grants only the ranges that were handed over"
+            "is closed, except for the ranges that were handed over,"
         } else {
-            "grants no ranges"
+            "is closed"
         };
         lines.push(format!("pool {name} {what} {}", duration(*until_ms)));
     }
@@ -188,19 +188,19 @@ fn restore_hold(status: &v1::StatusAnswer) -> String {
             lines.push("each pool's wait is set when a network is applied".to_owned())
         }
         0 => lines.push(format!(
-            "no ranges will be granted {}",
+            "all space is closed {}",
             duration(status.grants_held_until_ms)
         )),
         1..=HELD_POOLS_SHOWN => {}
         all => lines.push(format!(
-            "{} more pools are waiting: see `leasehold pools`",
+            "{} more pools are closed: see `leasehold pools`",
             all - HELD_POOLS_SHOWN
         )),
     }
 
     if !status.frontends_awaited.is_empty() {
         lines.push(format!(
-            "The hold ends early once these frontends report their leases, which they cannot do if restarted: {}",
+            "The pools reopen early once these frontends report their leases, which they cannot do if restarted: {}",
             status.frontends_awaited.join(", ")
         ));
     }

@@ -350,7 +350,7 @@ async fn pools_show_usage_and_reopen_times() {
     let text = admin(&["--store", &store, "pools"]).await.unwrap();
     assert_eq!(
         normalized_lines(&text)[1],
-        "lan-na 0% 40 1.8e19 1.8e19 shrinking, 256 closed (first reopens in 1h, last after operator action)"
+        "lan-na 0% 40 1.8e19 1.8e19 shrinking, 256 closed after a crash (first reopens in 1h, last after operator action)"
     );
     let wide = admin(&["--store", &store, "pools", "--wide"])
         .await

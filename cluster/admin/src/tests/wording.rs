@@ -120,6 +120,6 @@ fn pool_shows_why_it_accepts_no_new_clients() {
         ..Default::default()
     };
     assert!(
-        pools_table(pool, false).contains("no new clients (renew_only), on hold after a restore")
+        pools_table(pool, false).contains("no new clients (renew_only), closed after a restore")
     );
 }

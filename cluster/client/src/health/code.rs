@@ -99,7 +99,7 @@ codes! {
         "run `leasehold network apply FILE`";
     RelationshipDown("relationship_down", Action, Frontends, "relationships have no frontend that is up"):
         "start, reconnect or undrain either partner";
-    RestoreHold("restore_hold", Action, Frontends, "holds after a restore"):
+    RestoreHold("restore_hold", Action, Frontends, "restores have closed pools"):
         "run `leasehold status` to see the remaining time. If a frontend that it is waiting for is still running, \
          reconnect it without a restart; starting a stopped one does not shorten the wait. To end it for one pool, \
          see docs/guides/recovery.md#overrides";

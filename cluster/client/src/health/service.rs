@@ -19,7 +19,10 @@ pub(super) fn frontends(cluster: &Snapshot, problems: &mut Problems) {
         problems.add(Code::NoNetwork, "there is no network configuration");
     }
     if status.grants_held_until_ms > status.cluster_time_ms {
-        problems.add(Code::RestoreHold, "new clients are on hold after a restore");
+        problems.add(
+            Code::RestoreHold,
+            "pools are closed to new clients after a restore",
+        );
     }
 
     // RECOVER is transient, and UNKNOWN only means that this node is not the leader.
@@ -199,7 +202,7 @@ fn withheld_space(pool: &v1::PoolInfo, now_ms: u64, problems: &mut Problems) {
     problems.add(
         Code::RangesBlocking,
         format!(
-            "pool {} has {} left for new clients: a frontend that is down withholds {} {until}",
+            "pool {} has {} left for new clients: {} closed while a frontend is down, {until}",
             pool.name,
             available(pool) - withheld(pool),
             withheld(pool)

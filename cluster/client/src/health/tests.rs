@@ -179,7 +179,7 @@ fn pools_need_action_when_less_than_a_tenth_is_left() {
 }
 
 #[test]
-fn a_down_frontend_needs_action_when_it_withholds_nearly_all_that_is_left() {
+fn a_down_frontend_needs_action_when_nearly_all_that_is_left_is_closed() {
     let with = |count: u128, until_ms| {
         let withheld = vec![v1::WithheldSpace {
             frontend: "fe".into(),
@@ -200,7 +200,7 @@ fn a_down_frontend_needs_action_when_it_withholds_nearly_all_that_is_left() {
     expect(
         &with(41, 60_000),
         &[Code::RangesBlocking],
-        "withholds 41 for up to 1m",
+        "41 closed while a frontend is down, for up to 1m",
     );
     // An estimate can exceed what is left.
     expect(&with(60, u64::MAX), &[Code::RangesBlocking], "has 0 left");

@@ -27,7 +27,7 @@ pub struct Pool {
     pub size: String,
     /// How many are leased, reserved, or waiting to be freed.
     pub in_use: String,
-    /// `size` minus `in_use`. This includes space that is withheld for a frontend that is down.
+    /// `size` minus `in_use`. This includes space that is closed.
     pub available: String,
     /// When its last lease is to have ended. `null` unless it is being emptied.
     pub empty_by: Option<String>,

@@ -148,7 +148,7 @@ fn withheld_space_is_shown_and_can_be_freed_after_the_replacement() {
     until("the note", || {
         check_contains(
             site.try_run("pools -c admin.toml")?,
-            "withheld by fe-a (reopens in ",
+            "closed while fe-a is down (reopens in ",
         )
     });
     let before = site.withheld();
