@@ -57,7 +57,7 @@ pub(crate) fn formation(config: &StoreConfig) -> Result<Formation, StartError> {
         // A node that has a log may belong to a cluster, and then needs no export.
         Some(Err(error)) if config.data_dir.join("log").exists() => StartError::Export(error).to_string(),
         Some(result) => return Ok(result?),
-        None if config.bootstrap || first_start::is_allowed(config) => {
+        None if first_start::is_allowed(config) => {
             return Ok(Formation::Listed { plan: String::new() });
         }
         None => "this node is empty and has found no cluster to join. At a new site, run `leasehold \

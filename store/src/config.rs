@@ -31,9 +31,9 @@ pub struct StoreConfig {
     pub advertise: String,
     /// All store nodes, including this one. The first bootstraps the cluster.
     pub nodes: Vec<NodeAddress>,
-    /// Whether empty nodes may bootstrap an empty cluster without an administrator's request.
+    /// Whether empty nodes may bootstrap their first cluster without an administrator's request.
     pub bootstrap: bool,
-    /// Until then, they may do so once even if `bootstrap` is false.
+    /// Until then, they may do so even if `bootstrap` is false.
     pub bootstrap_until_unix_secs: Option<i64>,
     pub security: SecurityConfig,
     pub timing: Timing,

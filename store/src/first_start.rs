@@ -1,8 +1,7 @@
 //! Lets the nodes of a new site create their cluster by themselves, once.
 //!
-//! An empty node cannot tell a first start from a lost disk. `bootstrap_until` therefore limits the time, and a node that
-//! has belonged to a cluster leaves a file beside its certificate. The time limit alone protects a node whose files are
-//! read-only or have been deployed again.
+//! An empty node cannot tell a first start from a lost disk, so a node that has belonged to a cluster leaves a file
+//! beside its certificate. Only `bootstrap_until` protects a node whose files are read-only or have been deployed again.
 
 use std::path::PathBuf;
 
@@ -15,8 +14,9 @@ use crate::config::StoreConfig;
 use crate::replica::Replica;
 
 fn marker(config: &StoreConfig) -> Option<PathBuf> {
+    let may_bootstrap = config.bootstrap || config.bootstrap_until_unix_secs.is_some();
     match &config.security {
-        SecurityConfig::Tls(files) if config.bootstrap_until_unix_secs.is_some() => {
+        SecurityConfig::Tls(files) if may_bootstrap => {
             Some(files.cert.with_file_name("bootstrapped"))
         }
         _ => None,
@@ -31,7 +31,7 @@ pub(crate) fn is_allowed(config: &StoreConfig) -> bool {
     let is_in_time = config
         .bootstrap_until_unix_secs
         .is_some_and(|until| clock::unix_secs() < until);
-    is_in_time && !had_cluster(config)
+    (config.bootstrap || is_in_time) && !had_cluster(config)
 }
 
 /// Writes the marker once the node belongs to a cluster.
@@ -52,8 +52,8 @@ pub(crate) async fn record(node: RaftNode<Replica>, config: StoreConfig) {
         && is_allowed(&config)
     {
         let file = file.display();
-        // Log reference: If all store nodes lose their data before `bootstrap_until`, they create a second, empty cluster.
-        // To rule that out, remove the key from the node file.
+        // Log reference: If all store nodes lose their data, they create a second, empty cluster. To rule that out, set
+        // `bootstrap = false` in the node file, and remove any `bootstrap_until`.
         tracing::warn!(
             event = "first_start_not_recorded",
             "cannot write {file}: {error}"

@@ -47,6 +47,9 @@ fn detect_and_override(is_rollback: bool) {
     std::fs::remove_dir_all(&data).unwrap();
     if is_rollback {
         std::fs::rename(&copy, &data).unwrap();
+    } else {
+        // As if the certificates had been deployed again.
+        std::fs::remove_file(dir.path().join("certs/bootstrapped")).unwrap();
     }
     cluster.start("store-1").unwrap();
     for name in ["fe-a", "fe-b"] {

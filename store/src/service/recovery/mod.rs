@@ -200,7 +200,8 @@ impl RecoveryService {
             restored_index,
             is_membership_settled: !self.node.settled_voters().is_empty(),
             rival: metrics.rival.clone().unwrap_or_default(),
-            bootstraps: self.config.bootstrap || self.config.restore.is_some(),
+            bootstraps: (self.config.bootstrap && self.forms_cluster)
+                || self.config.restore.is_some(),
             credentials_saved_unix_ms: self.memory.saved_unix_ms().unwrap_or(0),
             has_witness: self.witness.is_some(),
             keeps_history: history.is_some(),

@@ -99,6 +99,10 @@ fn positions_are_refused_by_an_empty_replacement_and_by_each_restore_of_a_backup
     let data = cluster.layout().data_dir("store-1");
     let mut old = v1::EventPosition::default();
     for is_replacement in [false, true] {
+        if is_replacement {
+            // Lets the empty node create another cluster.
+            std::fs::remove_file(dir.path().join("certs/bootstrapped")).unwrap();
+        }
         cluster.start_all().unwrap();
         cluster.apply_network(&network).unwrap();
         if is_replacement {

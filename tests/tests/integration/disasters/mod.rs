@@ -347,6 +347,7 @@ fn cluster_that_bootstraps_by_accident_is_recovered_after_the_frontends_restart(
         let text = fs::read_to_string(&file).unwrap();
         fs::write(file, text.replace("bootstrap = false\n", "")).unwrap();
     }
+    fs::remove_file(dir.path().join("certs/bootstrapped")).unwrap();
     cluster.start_all().unwrap();
     cluster
         .apply_network(&dir.path().join("network.toml"))

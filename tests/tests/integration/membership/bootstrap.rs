@@ -1,4 +1,4 @@
-//! A site from `leasehold init` creates a cluster once, and after that only on request.
+//! A site creates a cluster once, and after that only on request.
 
 use std::fs;
 
@@ -45,6 +45,23 @@ fn lone_node_waits_after_losing_its_disk() {
         4,
         "leasehold recover",
     );
+}
+
+#[test]
+fn node_with_a_hand_written_file_creates_only_one_cluster() {
+    let mut site = Site::init();
+    site.write_store("alone", &[]);
+    site.write_profile(&["alone"]);
+    site.start("alone", &[]);
+    expect_incarnation(&site, 1);
+    site.stop("alone");
+
+    fs::remove_dir_all(site.path("alone.data")).unwrap();
+    site.start("alone", &[]);
+    site.wait_logged("alone", WAITING);
+
+    site.admin_json(&["recover", "--new-cluster", "--yes"]);
+    site.expect_members(&["alone"]);
 }
 
 #[test]
