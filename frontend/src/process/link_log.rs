@@ -51,16 +51,16 @@ impl LinkLog {
         let refused = self.refused_due(now, engine.take_clients_at_limit());
         let (entries, left_out) = engine.take_registration_log();
         let network = engine.network().map(AsRef::as_ref);
-        for ClientAtLimit { link, duid, max } in refused {
-            // Log reference: A client was refused a lease because it has reached `leases_per_client`. Make
-            // sure that cloned machines have unique DUIDs, or raise the limit.
+        for ClientAtLimit { link, max, .. } in refused {
+            let link = link_name(network, link);
+            // Log reference: A client was refused a lease because it has reached `leases_per_client`.
+            // `leasehold find LINK` shows which. Make sure that cloned machines have unique DUIDs, or raise the limit.
             tracing::warn!(
                 event = "client_at_limit",
-                client = %duid,
-                link = link_name(network, link),
-                "refused a lease: the client has reached the limit of {max} on this link \
-                 (leases_per_client). If cloned machines share this DUID, configure a unique one on each; \
-                 otherwise raise the limit"
+                link,
+                "refused a lease: a client has reached the limit of {max} on this link (leases_per_client); \
+                 `leasehold find {link}` shows which. If cloned machines share its DUID, configure a unique \
+                 one on each; otherwise raise the limit"
             );
         }
 

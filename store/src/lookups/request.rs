@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use leasehold_model::lookup::describe_client;
-use leasehold_proto::types::Duid;
 use leasehold_proto::v1::{self, LookupOutcome};
 use leasehold_store_core::lookups::{LookupResult, Resolution, Verdict};
 use leasehold_store_hooks::{Failure, Lookup, LookupConfig, Response};
@@ -153,20 +152,16 @@ impl Requester<'_> {
             LookupOutcome::Failed | LookupOutcome::Unspecified => queue.info.failed += 1,
             LookupOutcome::Invalid => {
                 result.reason = one_short_line(&result.reason);
-                let duid = Duid::new(&query.duid)
-                    .map(|duid| duid.to_string())
-                    .unwrap_or_default();
                 let link = &query.link;
                 let reason = &result.reason;
                 // Log reference: An outside system's answer is invalid or conflicts with another reservation, and was
-                // not stored. Correct the client's record in that system.
+                // not stored. `leasehold status` and `leasehold find LINK` show the client and the reason. Correct its record
+                // in that system.
                 tracing::warn!(
                     event = "lookup_answer_invalid",
                     lookup,
                     link,
-                    duid,
-                    reason,
-                    "refusing an answer"
+                    "refusing an answer; `leasehold status` shows the client and the reason"
                 );
                 queue.info.invalid += 1;
                 queue.invalid = Some((

@@ -177,7 +177,7 @@ codes! {
     LookupFailing("lookup_failing", Action, Warnings, "new clients cannot be looked up"):
         "run `leasehold lookups` and look for `lookup_failed` in the leader's log. Stored answers still apply";
     LookupAnswerInvalid("lookup_answer_invalid", Action, Warnings, "lookups gave invalid answers"):
-        "correct the client's record in the outside system. The leader's log has each `lookup_answer_invalid`, and this finding clears ten minutes after the last";
+        "correct the client's record in the outside system. `leasehold find LINK` lists the clients that got no lease, and this finding clears ten minutes after the last";
     LookupRemovalsHeld("lookup_removals_held", Action, Warnings, "lookups withdrew many answers at once"):
         "check the outside system and its database. If the changes are intended, run `leasehold lookups confirm LOOKUP`";
     LookupMisconfigured("lookup_misconfigured", Action, Warnings, "store nodes lack a lookup"):

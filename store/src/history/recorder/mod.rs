@@ -364,14 +364,12 @@ impl Summary {
 
     fn add_limited(&mut self, ports: Vec<v1::LimitedPort>) {
         for limited in ports {
-            let port = limited.port.clone();
             if churn::list(&mut self.mark.limited, limited) {
                 // Log reference: A port acquires and releases leases so often that the lease history omits some of its
-                // short leases. Repair or disconnect the device on that port.
+                // short leases. `leasehold history` names the port. Repair or disconnect the device on that port.
                 tracing::warn!(
                     event = "history_limited",
-                    port,
-                    "a port has too many short leases to record them all"
+                    "a port has too many short leases to record them all; `leasehold history` names it"
                 );
             }
         }
