@@ -34,7 +34,7 @@ use leasehold_proto_grpc::feed::{Feed, FeedError, Watch};
 use attached::{Attachment, Candidates, has_wildcard};
 use kernel::Kernel;
 use lines::lines;
-use subscribers::{Subscribers, system_device};
+use subscribers::{Subscribers, silence, system_device};
 use table::{Attached, RouteTable, Router};
 use uptime::ipv6_uptime;
 
@@ -419,17 +419,21 @@ impl<'c> Follower<'c> {
     async fn all_leases(&self) -> Result<LeasePiece, FeedError> {
         let mut chunks = self.feed.query(&SELECTION).await?;
         let mut all = LeasePiece::default();
+        let mut first_received = None;
 
         while let Some(chunk) = chunks.next().await? {
             all.revision = chunk.revision;
             all.is_incomplete |= chunk.is_incomplete;
+            all.age_ms = chunk.age_ms;
+            all.leases.extend(chunk.leases);
+            first_received.get_or_insert_with(Instant::now);
+        }
 
-            // A client's silence is compared with the present age of its interface, so it must reach the present too.
-            let age_secs = u32::try_from(chunk.age_ms / 1000).unwrap_or(u32::MAX);
-            for mut lease in chunk.leases {
-                lease.silent_secs = lease.silent_secs.saturating_add(age_secs);
-                all.leases.push(lease);
-            }
+        // A client's silence is compared with the present age of its interface, so it must reach the present too.
+        let transfer = first_received.map_or(Duration::ZERO, |at| at.elapsed());
+        let age = Duration::from_millis(all.age_ms) + transfer;
+        for lease in &mut all.leases {
+            lease.silent_ms = u64::try_from((silence(lease) + age).as_millis()).unwrap_or(u64::MAX);
         }
         Ok(all)
     }

@@ -15,10 +15,9 @@ use nix::net::if_::if_nametoindex;
 use super::attached::{Attachment, has_wildcard};
 
 /// A lease that changes within this time after its client was heard shows that the client is on the interface now.
-const RECENT_SECS: u32 = 10;
-/// The store's clock and this machine's may disagree about a duration by this much, plus one part in `DRIFT_DIVISOR`.
+const RECENT: Duration = Duration::from_secs(10);
+/// The store's clock and this machine's may disagree about a duration by this much.
 const CLOCK_TOLERANCE: Duration = Duration::from_millis(500);
-const DRIFT_DIVISOR: u32 = 5000;
 
 /// One incarnation of an interface.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -63,11 +62,15 @@ pub(super) struct Subscribers {
     inherited: BTreeMap<Prefix, Device>,
 }
 
-/// Whether a client was last heard before its interface came up, and so in an earlier session. `silent_secs` errs on the
-/// short side.
+/// The time since a client was heard. Only a snapshot has `silent_ms`.
+pub(super) fn silence(lease: &HeldLease) -> Duration {
+    Duration::from_secs(lease.silent_secs.into()).max(Duration::from_millis(lease.silent_ms))
+}
+
+/// Whether a client was last heard before its interface came up, and so in an earlier session. There is no allowance for
+/// drift, because a missing route is better than one to another subscriber.
 fn predates(lease: &HeldLease, uptime: Duration) -> bool {
-    Duration::from_secs(lease.silent_secs.into())
-        > uptime + uptime / DRIFT_DIVISOR + CLOCK_TOLERANCE
+    silence(lease) > uptime + CLOCK_TOLERANCE
 }
 
 fn prefix_of(lease: &HeldLease) -> Option<Prefix> {
@@ -190,14 +193,13 @@ impl Subscribers {
             subscriber.device = device_of(name);
             let heard = match before {
                 // The client was not heard recently, so this change does not show which session it is in.
-                Some((old_name, old)) if old_name == name && lease.silent_secs > RECENT_SECS => {
-                    Heard {
-                        lease: lease.clone(),
-                        ..old
-                    }
-                }
+                Some((old_name, old)) if old_name == name && silence(lease) > RECENT => Heard {
+                    lease: lease.clone(),
+                    ..old
+                },
                 _ => {
-                    let at_ms = unix_ms.saturating_sub(u64::from(lease.silent_secs) * 1000);
+                    let at_ms =
+                        unix_ms.saturating_sub(silence(lease).as_secs().saturating_mul(1000));
                     let is_later_session = |device: Device| {
                         device.is_point_to_point
                             && self.inherited.get(&prefix) != Some(&device)

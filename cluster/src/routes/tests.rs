@@ -294,3 +294,24 @@ fn a_lease_from_before_a_session_is_not_routed_to_it() {
         assert_eq!(router.routes(), [(1, "ppp0")]);
     }
 }
+
+#[test]
+fn neither_a_store_outage_nor_rounding_hides_an_earlier_session() {
+    let uptime_ms = u64::from(UPTIME_SECS) * 1000;
+    for (silent_secs, silent_ms, is_routed) in [
+        (UPTIME_SECS - 60, uptime_ms - 100, true),
+        (UPTIME_SECS - 60, uptime_ms + 30_000, false),
+        (UPTIME_SECS, uptime_ms + 600, false),
+    ] {
+        let mut router = AccessRouter::new();
+        router.set_device("ppp0", Some(1), true);
+        router.hear(HeldLease {
+            server_interface: "ppp0".into(),
+            silent_secs,
+            silent_ms,
+            ..lease(1, "")
+        });
+
+        assert_eq!(router.routes().len(), usize::from(is_routed), "{silent_ms}");
+    }
+}

@@ -87,6 +87,14 @@ impl WallClock {
             .checked_sub(reading.cluster_time_ms)
     }
 
+    /// The time that has really passed between two cluster times. A wall clock that was set back does not shorten it.
+    #[must_use]
+    pub fn elapsed_ms(&self, from_ms: u64, until_ms: u64) -> u64 {
+        let on_wall = self.unix_ms(from_ms).zip(self.unix_ms(until_ms));
+        let on_wall = on_wall.map_or(0, |(from, until)| until.saturating_sub(from));
+        on_wall.max(until_ms.saturating_sub(from_ms))
+    }
+
     /// The time in RFC 3339 format, or `None` for "never".
     #[must_use]
     pub fn text(&self, at_ms: u64) -> Option<String> {
@@ -102,6 +110,20 @@ pub(crate) fn whole_seconds(unix_ms: u64) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn elapsed_time_includes_outages() {
+        let readings = [(0, 1_000_000), (5000, 1_065_000), (9000, 500_000)];
+        let clock = WallClock::from_iter(readings.map(|(cluster_time_ms, unix_ms)| ClockReading {
+            cluster_time_ms,
+            unix_ms,
+        }));
+
+        assert_eq!(clock.elapsed_ms(1000, 4000), 3000);
+        assert_eq!(clock.elapsed_ms(4000, 6000), 62_000);
+        assert_eq!(clock.elapsed_ms(8000, 10_000), 2000);
+        assert_eq!(WallClock::default().elapsed_ms(1000, 4000), 3000);
+    }
 
     #[test]
     fn an_outage_moves_only_later_times() {

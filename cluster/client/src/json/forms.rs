@@ -104,6 +104,7 @@ pub(super) const HIDDEN: &[&str] = &[
     "HeldLease.path",
     "HeldLease.pool",
     "HeldLease.prefix",
+    "HeldLease.silent_ms",
     "HeldLease.silent_secs",
     "ListConflictsAnswer.clock",
     "ListConflictsAnswer.cluster_time_ms",

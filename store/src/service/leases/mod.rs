@@ -137,6 +137,7 @@ impl LeasesService {
 
         let network = self.node.replica().lock().machine.network().cloned();
         let age = self.node.replica().lock().recent.age_of(at);
+        let wall_clock = self.node.replica().lock().wall_clock.clone();
         let chunk_of = |leases| LeasePiece {
             is_incomplete,
             age_ms: u64::try_from(age.as_millis()).unwrap_or(u64::MAX),
@@ -157,8 +158,10 @@ impl LeasesService {
             }
 
             let info = with_info.then(|| self.info(&lease, false, at.time));
+            let contact_ms = lease.client_last_contact.as_millis();
             next.push(v1::HeldLease {
                 info,
+                silent_ms: wall_clock.elapsed_ms(contact_ms, at.time.as_millis()),
                 ..to_wire(&lease, false, network.as_deref(), at.time)
             });
             previous = Some(lease);

@@ -259,6 +259,7 @@ pub(super) fn to_wire(
         preferred_left_secs: preferred_secs.min(valid.to_wire()),
         valid_left_secs: valid.to_wire(),
         silent_secs,
+        silent_ms: 0,
         relay,
         path,
         name: name.filter(|name| !name.is_cleared()),

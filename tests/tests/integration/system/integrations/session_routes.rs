@@ -5,6 +5,7 @@ use std::time::Duration;
 use anyhow::{Result, ensure};
 use leasehold_tests::cluster::binary;
 use leasehold_tests::dhcp::{Level, Message, Relay, kind};
+use leasehold_tests::disasters::Stores;
 use leasehold_tests::interop::ExtraConfig;
 use leasehold_tests::netns::{Lab, Node, Side, in_lab, wait_until};
 
@@ -58,7 +59,7 @@ fn install_routes(lab: &Lab, router: Node) -> Result<Vec<String>> {
 #[ignore = "suite: system"]
 fn a_restart_does_not_route_a_prefix_to_the_next_session() -> Result<()> {
     in_lab("session routes", |lab| {
-        let _cluster = cluster(lab, ExtraConfig::default())?;
+        let mut cluster = cluster(lab, ExtraConfig::default())?;
         let router = machine(lab)?;
         let relay = Relay::in_lab(lab, "2001:db8:1::9".parse()?, &[Side::A, Side::B])?;
         for number in 0..4 {
@@ -68,6 +69,9 @@ fn a_restart_does_not_route_a_prefix_to_the_next_session() -> Result<()> {
         wait_until("all routes", TIMEOUT, || {
             Ok((install_routes(lab, router)?.len() == 4).then_some(()))
         })?;
+
+        // The store's clock stops during this outage.
+        (1..=3).try_for_each(|node| cluster.set_running(node, false))?;
         std::thread::sleep(SESSION_LENGTH);
 
         // ppp0 and ppp1 pass to subscribers without leases. The second does not use IPv6.
@@ -81,6 +85,11 @@ fn a_restart_does_not_route_a_prefix_to_the_next_session() -> Result<()> {
             router,
             "address add fe80::ff:2/64 dev ppp3; address del fe80::ff:1/64 dev ppp3",
         )?;
+
+        (1..=3).try_for_each(|node| cluster.set_running(node, true))?;
+        wait_until("a leader", TIMEOUT, || {
+            Ok(cluster.leasehold(&["leases"]).ok())
+        })?;
 
         let routed = install_routes(lab, router)?;
         ensure!(routed == ["ppp2", "ppp3"], "{routed:?}");
