@@ -1,6 +1,5 @@
 //! Decides whether a request reaches the router. No body is read before that.
 
-use std::net::{IpAddr, Ipv6Addr};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -16,7 +15,7 @@ use tower::ServiceExt;
 
 use super::browser::{self, Files};
 use super::callers::{Callers, Peer};
-use super::limits::{Quota, Rate};
+use super::limits::{ANONYMOUS_DELAY, Quota, Rate, source_of};
 use super::{session, spool};
 use crate::problem::Problem;
 use crate::router::router;
@@ -25,8 +24,6 @@ use crate::router::router;
 const SMALL_BODY_MAX: u64 = 1 << 20;
 /// Slows down clients that repeat a refused request, because checking a token may involve the leader.
 const REFUSAL_DELAY: Duration = Duration::from_millis(100);
-/// Within the usual timeout of a health check.
-const ANONYMOUS_DELAY: Duration = Duration::from_millis(400);
 
 pub(super) type IsReady = Arc<dyn Fn() -> bool + Send + Sync>;
 
@@ -150,13 +147,7 @@ impl Gate {
     /// Limits the requests without valid credentials from one address or /64. It delays the excess, because such clients
     /// rarely slow down by themselves.
     async fn admit_anonymous(&self, peer: &Peer) -> Result<(), Problem> {
-        let source = match peer.address.ip() {
-            IpAddr::V6(address) => {
-                format!("{}/64", Ipv6Addr::from_bits(address.to_bits() >> 64 << 64))
-            }
-            address => address.to_string(),
-        };
-
+        let source = source_of(peer.address.ip());
         let admitted = self
             .rate
             .admit(&format!("an anonymous client at {source}"), Instant::now());

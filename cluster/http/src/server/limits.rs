@@ -1,6 +1,7 @@
 //! Limits on callers. An authenticated caller is never limited by its address, which may be a load balancer's.
 
 use std::collections::BTreeMap;
+use std::net::{IpAddr, Ipv6Addr};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -11,6 +12,8 @@ use crate::problem::Problem;
 
 /// A caller may use this much of its rate in advance.
 const BURST: Duration = Duration::from_secs(2);
+/// Slows down a source that has exceeded its rate. Twice this is within the usual timeout of a health check.
+pub(super) const ANONYMOUS_DELAY: Duration = Duration::from_millis(400);
 
 /// A request rate for each caller, by the generic cell rate algorithm.
 pub(super) struct Rate {
@@ -41,6 +44,21 @@ impl Rate {
 
         *until += Duration::from_secs(1) / self.per_second;
         Ok(())
+    }
+
+    /// Undoes a successful [`Self::admit`].
+    pub(super) fn refund(&self, caller: &str) {
+        if let Some(until) = self.used_until.lock().get_mut(caller) {
+            *until -= Duration::from_secs(1) / self.per_second;
+        }
+    }
+}
+
+/// The address or /64 by which clients without credentials are limited.
+pub(super) fn source_of(address: IpAddr) -> String {
+    match address {
+        IpAddr::V6(address) => format!("{}/64", Ipv6Addr::from_bits(address.to_bits() >> 64 << 64)),
+        address => address.to_string(),
     }
 }
 
@@ -122,6 +140,19 @@ mod tests {
             ],
             [20, 20, 10, 20]
         );
+    }
+
+    #[test]
+    fn refunded_calls_do_not_count() {
+        let rate = Rate::new(10);
+        let now = Instant::now();
+        for _ in 0..99 {
+            assert!(rate.admit("a", now).is_ok());
+            rate.refund("a");
+        }
+
+        let admitted = (0..99).filter(|_| rate.admit("a", now).is_ok());
+        assert_eq!(admitted.count(), 20);
     }
 
     #[test]

@@ -8,7 +8,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use axum::body::Body;
 use axum::extract::Request;
@@ -25,10 +25,13 @@ use tokio_rustls::TlsAcceptor;
 
 use super::callers::Peer;
 use super::gate::Gate;
+use super::limits::{ANONYMOUS_DELAY, Rate, source_of};
 
 /// Not counting those that the gate protects.
 const CONNECTIONS_MAX: usize = 512;
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
+/// For each source, not counting connections that authenticate.
+const HANDSHAKES_PER_SECOND: u32 = 100;
 /// How long a client may send no request, or read nothing. Load balancers usually reuse connections for 60 s.
 const IDLE_MAX: Duration = Duration::from_secs(75);
 const LINGER: Duration = Duration::from_secs(2);
@@ -75,12 +78,22 @@ impl Stats {
 }
 
 pub(super) struct Server {
-    pub(super) gate: Gate,
-    pub(super) tls: Option<Https>,
-    pub(super) stats: Arc<Stats>,
+    gate: Gate,
+    tls: Option<Https>,
+    stats: Arc<Stats>,
+    handshakes: Rate,
 }
 
 impl Server {
+    pub(super) fn new(gate: Gate, tls: Option<Https>, stats: Arc<Stats>) -> Self {
+        Self {
+            gate,
+            tls,
+            stats,
+            handshakes: Rate::new(HANDSHAKES_PER_SECOND),
+        }
+    }
+
     pub(super) async fn run(self, listener: TcpListener) -> Infallible {
         let server = Arc::new(self);
         let mut newest = HalfOpen::new(CONNECTIONS_MAX);
@@ -157,12 +170,24 @@ impl Server {
             return stream.write_all(USE_HTTPS).await;
         }
 
+        // Refusing the excess would lock out the users and health checks of a load balancer that a flood passes through.
+        let source = source_of(peer.address.ip());
+        let is_counted = self.handshakes.admit(&source, Instant::now()).is_ok();
+        if !is_counted {
+            tokio::time::sleep(ANONYMOUS_DELAY).await;
+        }
+
         let acceptor = TlsAcceptor::from(tls.config().map_err(io::Error::other)?);
         let stream = timeout(HANDSHAKE_TIMEOUT, acceptor.accept(stream)).await??;
         if let Some(chain) = stream.get_ref().1.peer_certificates() {
             peer.chain.get_or_init(|| chain.into());
         }
-        self.http(stream, peer).await
+
+        let served = self.http(stream, peer).await;
+        if is_counted && peer.protected.get().is_some() {
+            self.handshakes.refund(&source);
+        }
+        served
     }
 
     async fn http(

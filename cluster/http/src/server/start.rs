@@ -103,11 +103,7 @@ impl Node {
                 files,
                 self.is_ready,
             );
-            let server = Server {
-                gate,
-                tls: Some(tls),
-                stats,
-            };
+            let server = Server::new(gate, Some(tls), stats);
             runtime.block_on(server.run(listener))
         };
 
@@ -144,11 +140,7 @@ impl Local {
             files,
             Arc::new(|| true),
         );
-        let server = Server {
-            gate,
-            tls: None,
-            stats: Arc::default(),
-        };
+        let server = Server::new(gate, None, Arc::default());
         server.run(listener).await
     }
 }
