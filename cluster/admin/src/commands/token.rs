@@ -14,8 +14,8 @@ use leasehold_proto_grpc::identity::Role;
 use leasehold_proto_grpc::services::credentials_client::CredentialsClient;
 use leasehold_proto_grpc::token::{Token, api_token_hash, id_of};
 
-use crate::datetime;
 use crate::options::GlobalOptions;
+use crate::{confirm, datetime};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum TokenAction {
@@ -44,6 +44,9 @@ pub(crate) enum TokenAction {
         /// Lifetime of the certificate, which is renewed halfway through.
         #[arg(long, value_name = "DURATION", default_value = "365d", value_parser = parse_secs)]
         cert_lifetime: u32,
+        /// Skip the confirmation prompt for a name that is in use (shown only in a terminal).
+        #[arg(long)]
+        yes: bool,
     },
     /// List the tokens that have not expired.
     List,
@@ -73,7 +76,7 @@ fn parse_id(text: &str) -> Result<String, &'static str> {
         .map_err(|_| "expected an ID from `leasehold token list`, or a whole token")
 }
 
-fn format_table(tokens: &[v1::TokenInfo]) -> String {
+pub(crate) fn format_table(tokens: &[v1::TokenInfo]) -> String {
     let mut rows = table([
         "id",
         "kind",
@@ -146,6 +149,26 @@ async fn find_existing(
     Ok(tokens.find(|token| token.api && token.name == request.name && token.role == request.role))
 }
 
+/// Asks first if joining with the token would lock out whoever has its name now.
+async fn confirm_name(
+    access: &StoreAccess,
+    request: &v1::CreateTokenRequest,
+) -> Result<(), Failure> {
+    let v1::CreateTokenRequest { role, name, .. } = request;
+    let is_in_use = super::access::list(access, false)
+        .await?
+        .iter()
+        .any(|info| info.kind == "certificate" && info.role == *role && info.name == *name);
+    if !is_in_use {
+        return Ok(());
+    }
+
+    let plan = format!(
+        "There is already a certificate for {role} {name}. Joining with this token will revoke it."
+    );
+    confirm::plan(&plan, false)
+}
+
 pub(super) async fn run(
     global: &GlobalOptions,
     access: &StoreAccess,
@@ -160,6 +183,7 @@ pub(super) async fn run(
             ttl,
             uses,
             cert_lifetime,
+            yes,
         } => {
             let (default_ttl, uses, certificate_secs) = if *api {
                 (90 * 86_400, 0, 0)
@@ -186,6 +210,10 @@ pub(super) async fn run(
                     ..Default::default()
                 };
                 return global.render(&Wire(answer), |_| String::new());
+            }
+
+            if !api && !yes && name.is_some() && output::terminal().is_some() {
+                confirm_name(access, &request).await?;
             }
 
             let answer = create(access, &request).await?;

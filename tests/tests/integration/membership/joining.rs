@@ -198,6 +198,15 @@ fn join_is_repeatable_and_refuses_unusable_tokens() {
     refused(&expiring, "other", "expired");
     assert_eq!(fs::read_dir(site.path("other")).unwrap().count(), 0);
 
+    let reuse = ["token", "create", "--role", "frontend", "--name", "fe-a"];
+    check_contains(
+        site.decline(&reuse),
+        "already a certificate for frontend fe-a",
+    )
+    .unwrap();
+    let tokens = site.list(&["token", "list"]);
+    assert!(tokens.iter().all(|token| token["name"] != "fe-a"));
+
     // A frontend that is locked out gets new credentials without a restart.
     site.try_run("certs revoke -c admin.toml --role frontend --name fe-a")
         .unwrap();

@@ -157,7 +157,8 @@ fn another_machine_rotates_twice_without_the_ca_directory() {
     fs::remove_dir_all(site.path("authority")).unwrap();
     site.refuses("certs rotate -c admin.toml", "admin mallory");
     site.run(&format!("{ROTATE} --force"));
-    site.run(ROTATE);
+    site.token("--api --role admin --name planted");
+    check_contains(site.run(ROTATE), "planted").unwrap();
 
     for profile in [
         "admin.toml",

@@ -88,6 +88,21 @@ pub(super) fn run(args: &OnlineArgs) -> Result<(), Failure> {
          Give {} to the programs and proxies that use the HTTP API or gRPC, and back up {}.",
         rotation.dir.join(CA_FILE).display(),
         rotation.dir.display()
+    ))?;
+    print_api_tokens(&rotation.access)
+}
+
+/// Comes last, because an intruder could create a token as long as the old CA was trusted.
+fn print_api_tokens(access: &StoreAccess) -> Result<(), Failure> {
+    let mut tokens = runtime()?.block_on(token::list(access, false))?;
+    tokens.retain(|token| token.api);
+    if tokens.is_empty() {
+        return Ok(());
+    }
+
+    output::print(format_args!(
+        "\nThese API tokens still work. End any that you do not recognise with `leasehold token revoke ID`.\n{}",
+        token::format_table(&tokens).trim_end()
     ))
 }
 
