@@ -2,13 +2,14 @@
 
 use std::path::Path;
 
-use leasehold_config::parser::{Checked, Problems, Source, Table, parse};
+use leasehold_config::parser::{Checked, Problems, Source, Table, parse, parse_merged};
 use leasehold_config::{AdminProfile, ConfigErrors, NetworkConfig, network_toml};
 use leasehold_proto::types::nearest;
 use leasehold_proto_grpc::identity::Role;
 use leasehold_proto_grpc::tls::SecurityConfig;
 
 use super::frontend::FrontendFile;
+use super::include::read_merged;
 use super::lints::{
     check_certificates, check_duplicate_addresses, check_locations, check_node_count,
     check_reachable, check_relays, check_secrets,
@@ -89,14 +90,7 @@ const KIND_KEYS: [(&[&str], Kind); 4] = [
     (&["frontend"], Kind::Frontend),
     (&["admin"], Kind::Admin),
     (
-        &[
-            "link",
-            "pool",
-            "relationship",
-            "auto",
-            "frontends",
-            "include",
-        ],
+        &["link", "pool", "relationship", "auto", "frontends"],
         Kind::Network,
     ),
 ];
@@ -108,21 +102,39 @@ fn kind(source: &Source) -> Result<Kind, ConfigErrors> {
         return problems.finish(None);
     }
 
-    let kind = parse(&problems)
-        .as_ref()
-        .and_then(|document| detect_kind(Table::root(document, &problems), &problems));
+    let Some(document) = parse(&problems) else {
+        return problems.finish(None);
+    };
+
+    let root = Table::root(&document, &problems);
+    if root.has("include") && kinds_of(&root).is_empty() {
+        return read_merged(source, included_kind);
+    }
+
+    let kind = detect_kind(root, &problems);
     problems.finish(kind)
+}
+
+fn kinds_of(root: &Table<'_>) -> Vec<Kind> {
+    let found = KIND_KEYS
+        .iter()
+        .filter(|(keys, _)| keys.iter().any(|key| root.has(key)));
+    found.map(|(_, kind)| *kind).collect()
+}
+
+/// The kind of a file that leaves its identifying keys to included files. Its reader reports any foreign keys.
+fn included_kind(root: Table<'_>, _: &Problems<'_>) -> Option<Kind> {
+    match kinds_of(&root)[..] {
+        [only] => Some(only),
+        _ => Some(Kind::Network),
+    }
 }
 
 /// Reports a problem unless the top-level keys belong to exactly one kind of file.
 fn detect_kind(mut root: Table<'_>, problems: &Problems<'_>) -> Option<Kind> {
-    let mut kinds = KIND_KEYS
-        .iter()
-        .filter(|(keys, _)| keys.iter().any(|key| root.has(key)));
-
-    match (kinds.next(), kinds.next()) {
-        (Some((_, kind)), None) => return Some(*kind),
-        (None, _) => {
+    match kinds_of(&root)[..] {
+        [kind] => return Some(kind),
+        [] => {
             let known = || KIND_KEYS.iter().flat_map(|(keys, _)| keys.iter().copied());
             let misspelt = root
                 .rest()
@@ -139,7 +151,7 @@ fn detect_kind(mut root: Table<'_>, problems: &Problems<'_>) -> Option<Kind> {
                 ),
             }
         }
-        (Some(_), Some(_)) => problems.add(
+        _ => problems.add(
             0,
             "",
             "mixed file types: [store], [frontend], [admin] and the network configuration ([[link]], \
@@ -151,8 +163,12 @@ fn detect_kind(mut root: Table<'_>, problems: &Problems<'_>) -> Option<Kind> {
 
 /// Adds warnings about a checked file to its source.
 fn lint(source: &Source, config: &AnyConfig) {
+    if matches!(config, AnyConfig::Network(_)) {
+        return;
+    }
+
     let problems = Problems::new(source);
-    if let Some(document) = parse(&problems) {
+    if let Some(document) = parse_merged(&problems) {
         let mut root = Table::root(&document, &problems);
         if let AnyConfig::Store(store) = config
             && let Some(table) = root.table("store")

@@ -31,7 +31,7 @@ pub(super) fn run(file: &Path) -> Result<(), Failure> {
     let is_packaged = std::path::absolute(file).is_ok_and(|path| path.starts_with(PACKAGE_DIR));
     let dir = backup_dir(is_packaged);
     let text = format!("{}\n{}", source.text.trim_end(), backup_table(dir));
-    StoreFile::from_source(&Source::new(file, &text)).map_err(invalid)?;
+    StoreFile::from_source(&source.with_text(&text)).map_err(invalid)?;
     files::replace(file, &text)
         .map_err(|error| Failure::other(format!("cannot write to {name}: {error}")))?;
 

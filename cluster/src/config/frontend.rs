@@ -4,7 +4,7 @@ use std::net::{Ipv6Addr, SocketAddrV6};
 use std::path::{Path, PathBuf};
 
 use leasehold_config::address::peer_address;
-use leasehold_config::parser::{Located, Problems, Source, Table, parse};
+use leasehold_config::parser::{Located, Problems, Source, Table};
 use leasehold_config::security::{name, read_security, security_text};
 use leasehold_config::{ConfigErrors, SOCKET_PATH_MAX};
 use leasehold_frontend::io::InterfaceName;
@@ -69,12 +69,7 @@ impl FrontendFile {
     }
 
     pub(super) fn from_source(source: &Source) -> Result<Self, ConfigErrors> {
-        let problems = Problems::new(source);
-        let document = parse(&problems);
-        let config = document
-            .as_ref()
-            .and_then(|document| read(Table::root(document, &problems), &problems));
-        problems.finish(config)
+        super::include::read_merged(source, read)
     }
 
     /// Serializes the file with all defaults. Fails if a path is not UTF-8.

@@ -201,6 +201,7 @@ pub(super) fn protect(node: &mut StoreConfig, source: &Source, http_key: Option<
         PathBuf::from("/proc/self"),
     ];
 
+    paths.extend(source.included().iter().map(|file| file.path.clone()));
     paths.extend(OTHER_KEYS.map(|dir| source.resolve(dir)));
     paths.extend(security_text(&node.security).1.map(|tls| tls.key.clone()));
     paths.extend(http_key.map(Path::to_owned));

@@ -9,6 +9,7 @@ mod frontend;
 mod history;
 mod hooks;
 mod http;
+mod include;
 mod leasequery;
 mod lints;
 mod lookups;

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use leasehold_config::address::{listen_address, peer_address};
-use leasehold_config::parser::{Located, Problems, Shape, Source, Table, parse};
+use leasehold_config::parser::{Located, Problems, Shape, Source, Table};
 use leasehold_config::security::{name, read_security, security_text};
 use leasehold_config::{ConfigErrors, format_duration, parse_duration};
 use leasehold_http::server::HttpConfig;
@@ -42,12 +42,7 @@ impl StoreFile {
     }
 
     pub(super) fn from_source(source: &Source) -> Result<Self, ConfigErrors> {
-        let problems = Problems::new(source);
-        let document = parse(&problems);
-        let config = document
-            .as_ref()
-            .and_then(|document| read(Table::root(document, &problems), &problems));
-        problems.finish(config)
+        super::include::read_merged(source, read)
     }
 
     /// Serializes the file with all defaults. Fails if a path is not UTF-8.

@@ -529,8 +529,7 @@ impl<'d> Table<'d> {
             let has_options = keys().any(|key| key == "options");
             let message = match nearest(key, keys()) {
                 _ if !self.path.is_empty() && ["include", "frontends"].contains(key) => {
-                    "unknown key in this table; it belongs at the top of the network file"
-                        .to_owned()
+                    "unknown key in this table; it belongs at the top of the file".to_owned()
                 }
                 None if has_options && by_name(key).is_some() => {
                     format!("this is a DHCPv6 option; set it as `options.{key}`")

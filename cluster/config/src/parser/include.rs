@@ -23,9 +23,12 @@ struct Search {
 }
 
 /// Adds the files that `main` includes, directly or indirectly, in depth-first order.
-pub(crate) fn read_includes(main: &Source) -> Result<(), ConfigErrors> {
+pub fn read_includes(main: &Source) -> Result<(), ConfigErrors> {
     if !main.is_local {
         return check_sent(main);
+    }
+    if main.included.get().is_some() {
+        return Ok(());
     }
 
     let mut search = Search {

@@ -9,7 +9,7 @@ use super::problems::Problems;
 use super::syntax::parse_file;
 
 /// Like [`super::parse`], with the files that [`super::read_includes`] has added.
-pub(crate) fn parse_merged<'s>(problems: &Problems<'s>) -> Option<Spanned<DeTable<'s>>> {
+pub fn parse_merged<'s>(problems: &Problems<'s>) -> Option<Spanned<DeTable<'s>>> {
     let source = problems.source;
     let mut merged = DeTable::new();
     let mut is_complete = true;

@@ -83,6 +83,15 @@ impl Source {
         }
     }
 
+    /// The same file after an edit that has not been saved.
+    #[must_use]
+    pub fn with_text(&self, text: &str) -> Self {
+        Self {
+            is_local: self.is_local,
+            ..Self::new(&self.path, text)
+        }
+    }
+
     /// Like [`Self::read`], but `-` is standard input.
     pub fn read_argument(path: &Path) -> Result<Self, ConfigErrors> {
         if path == Path::new("-") {
@@ -112,7 +121,8 @@ impl Source {
         })
     }
 
-    pub(super) fn included(&self) -> &[Self] {
+    /// The files that [`super::read_includes`] has added.
+    pub fn included(&self) -> &[Self] {
         self.included.get().map_or(&[], Vec::as_slice)
     }
 

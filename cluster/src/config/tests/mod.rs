@@ -1,6 +1,7 @@
 //! Tests of effective configurations and error messages.
 
 mod encodings;
+mod include;
 mod mutations;
 mod released;
 mod shared;

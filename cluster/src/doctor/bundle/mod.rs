@@ -129,11 +129,12 @@ impl Bundle {
         let config = match AnyConfig::load(file) {
             Ok(config) => config,
             Err(errors) => {
-                let lines = Vec::from_iter(errors.0.iter().map(|error| error.line));
-                return self.add(
-                    &name,
-                    Ok(format!("unreadable, or errors in lines {lines:?}")),
-                );
+                let places = errors
+                    .0
+                    .iter()
+                    .map(|error| format!("{}:{}", error.file.display(), error.line));
+                let lines = Vec::from_iter(places).join(", ");
+                return self.add(&name, Ok(format!("unreadable, or errors in lines {lines}")));
             }
         };
 
