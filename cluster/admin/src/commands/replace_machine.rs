@@ -65,6 +65,9 @@ struct ReplacementView<'a> {
     machine: Machine<'a>,
     /// Epochs of the sessions that were declared down.
     sessions: Vec<u64>,
+    store_token: Option<String>,
+    frontend_token: Option<String>,
+    /// Both of them, as arguments for `join`.
     tokens: Vec<String>,
     /// To be run on the new machine.
     command: String,
@@ -94,23 +97,9 @@ pub(super) async fn run(
     }
 
     // Tokens come first, so that nothing changes on a site that cannot issue them.
-    let mut tokens = Vec::new();
-    for (role, name) in [
-        (Role::Store, machine.node),
-        (Role::Frontend, machine.frontend),
-    ] {
-        let Some(name) = name else { continue };
-        let request = v1::CreateTokenRequest {
-            role: role.to_string(),
-            name: name.to_owned(),
-            ttl_secs: arguments.ttl,
-            uses: 1,
-            certificate_secs: arguments.cert_lifetime,
-            api: false,
-            replaces: true,
-        };
-        tokens.push(token::create(access, &request).await?.token);
-    }
+    let store_token = create_token(access, arguments, Role::Store, machine.node).await?;
+    let frontend_token = create_token(access, arguments, Role::Frontend, machine.frontend).await?;
+    let tokens = Vec::from_iter(store_token.iter().chain(&frontend_token).cloned());
 
     let mut sessions = Vec::new();
     let mut options = String::new();
@@ -133,9 +122,34 @@ pub(super) async fn run(
         command: format!("leasehold join {}{options} --start", tokens.join(" ")),
         machine,
         sessions,
+        store_token,
+        frontend_token,
         tokens,
     };
     global.render(&view, |view| view.command.clone())
+}
+
+/// Revokes the process with this name, if the machine had one, and returns a token for its replacement.
+async fn create_token(
+    access: &StoreAccess,
+    arguments: &ReplaceArguments,
+    role: Role,
+    name: Option<&str>,
+) -> Result<Option<String>, AdminError> {
+    let Some(name) = name else {
+        return Ok(None);
+    };
+
+    let request = v1::CreateTokenRequest {
+        role: role.to_string(),
+        name: name.to_owned(),
+        ttl_secs: arguments.ttl,
+        uses: 1,
+        certificate_secs: arguments.cert_lifetime,
+        api: false,
+        replaces: true,
+    };
+    Ok(Some(token::create(access, &request).await?.token))
 }
 
 fn with_quorum_advice(error: AdminError) -> Failure {

@@ -80,7 +80,13 @@ fn the_first_machine_is_replaced_with_two_commands() {
 
     site.under_load("replacing a machine", |site| {
         let line = format!("{REPLACE} store-1 fe-a --i-made-sure");
-        site.run_once_down(&line);
+        let first = site.run_once_down(&format!("{line} --output json"));
+        let first: Value = serde_json::from_str(&first).unwrap();
+        for role in ["store", "frontend"] {
+            let token = first[format!("{role}_token")].as_str().unwrap();
+            assert!(token.starts_with(&format!("lh1-{role}-")));
+        }
+
         let printed = site.try_run(&line).unwrap();
         let join = printed
             .strip_prefix("leasehold ")
