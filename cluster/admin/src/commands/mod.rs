@@ -33,13 +33,16 @@ mod samples;
 pub mod status;
 pub mod token;
 pub mod trace;
+mod wait;
 
 use std::net::Ipv6Addr;
+use std::time::Duration;
 
 use clap::Subcommand;
 use leasehold_client::StoreAccess;
 use leasehold_client::selectors::parse_lease;
 use leasehold_common::exit::Failure;
+use leasehold_config::parse_duration;
 
 use crate::hints::hint_if;
 use crate::options::{CommandKind, GlobalOptions};
@@ -73,6 +76,11 @@ pub(crate) enum Action {
         /// Print only problems, and exit with code 7 if there are any.
         #[arg(long)]
         check: bool,
+        /// First wait until it is safe to restart the next process, or exit with code 7 after this time [default: 2m].
+        ///
+        /// All store nodes must vote and have caught up, and all relationships must be NORMAL.
+        #[arg(long, value_name = "DURATION", num_args = 0..=1, default_missing_value = "2m", value_parser = parse_duration)]
+        wait: Option<Duration>,
     },
     /// Find a client by address, MAC address, DUID, name, link or port.
     ///
@@ -312,13 +320,16 @@ impl Action {
             Self::Hooks(hooks) if hooks.is_list() => CommandKind::List,
             Self::Lookups(lookups) if lookups.is_list() => CommandKind::List,
             Self::History(_) | Self::Follow(_) => CommandKind::Stream,
-            Self::Status { check: false }
+            Self::Status {
+                check: false,
+                wait: None,
+            }
             | Self::Find(_)
             | Self::Lease { action: None, .. }
             | Self::Network(NetworkAction::Show { dir: None, .. } | NetworkAction::Diff { .. }) => {
                 CommandKind::Show
             }
-            Self::Status { check: true }
+            Self::Status { .. }
             | Self::Network(NetworkAction::Show { .. })
             | Self::Backup(_)
             | Self::Trace(_) => CommandKind::ReadOnce,
@@ -338,8 +349,16 @@ pub(crate) async fn execute(
         Action::Find(arguments) => find::run(global, &access.sticky(), arguments).await,
         Action::History(arguments) => history::run(global, access, arguments).await,
         Action::Backup(backup) => backup.run(global, access).await,
-        Action::Status { check: true } => check::run(global, access).await,
-        Action::Status { check: false } => status::run(global, access).await,
+        Action::Status { check, wait } => {
+            if let Some(limit) = wait {
+                wait::until_restart_is_safe(&access.sticky(), *limit).await?;
+            }
+            if *check {
+                check::run(global, access).await
+            } else {
+                status::run(global, access).await
+            }
+        }
         Action::Leases {
             filter,
             action: None,

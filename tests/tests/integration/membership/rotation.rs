@@ -171,7 +171,9 @@ fn another_machine_rotates_twice_without_the_ca_directory() {
     }
     site.refuses(&format!("status {thief}"), "does not come from a join");
 
+    site.expect_refusal(&["status", "--wait", "0s"], 7, "relationship main is");
     site.start("fe-a", &[]);
+    site.run("status --wait -c admin.toml");
     site.wait_serving("fe-a");
     site.add_admin("new");
 }
