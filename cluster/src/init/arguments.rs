@@ -5,6 +5,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 use leasehold_admin::certs::parse_host;
+use leasehold_config::security::name;
 use leasehold_proto::types::Prefix;
 
 use crate::setup::address::{HttpListen, parse_address, parse_http};
@@ -12,13 +13,16 @@ use crate::setup::address::{HttpListen, parse_address, parse_http};
 /// Arguments of `leasehold init`.
 #[derive(Args, Debug, Default)]
 #[command(
-    after_help = "Without --prefix, init prompts for the settings when run in a terminal. Without --store and \
+    after_help = "Without --prefix or --network, init prompts for the settings when run in a terminal. Without --store and \
          --frontend, it sets up this machine; add others with `leasehold token create` and `leasehold join`."
 )]
 pub(crate) struct InitCommand {
     /// Prefix of the client link to assign addresses from, such as 2001:db8:1::/64.
     #[arg(long, value_parser = parse_prefix)]
     pub(super) prefix: Option<Prefix>,
+    /// Use this network file instead of writing one. It is not copied.
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["prefix", "delegate", "delegated_length", "dns"])]
+    pub(super) network: Option<PathBuf>,
     /// Frontend interface on the client link; omit if all clients are behind relays.
     #[arg(long, value_name = "NAME")]
     pub(super) interface: Option<String>,
@@ -53,6 +57,12 @@ pub(crate) struct InitCommand {
     /// A frontend can share a machine with a store node.
     #[arg(long, value_name = "HOST", value_delimiter = ',', value_parser = parse_host, requires = "store")]
     pub(super) frontend: Vec<String>,
+    /// Name of the store node, or of each one in --store [default: store-1, store-2 and so on].
+    #[arg(long, value_name = "NAME", value_delimiter = ',', value_parser = |text: &str| name("node name")(text))]
+    pub(super) store_name: Vec<String>,
+    /// Name of the frontend, or of each one in --frontend [default: fe-a, fe-b and so on].
+    #[arg(long, value_name = "NAME", value_delimiter = ',', value_parser = |text: &str| name("frontend name")(text))]
+    pub(super) frontend_name: Vec<String>,
     /// Cluster name [default: site].
     #[arg(long, value_name = "NAME")]
     pub(super) cluster: Option<String>,

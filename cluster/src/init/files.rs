@@ -10,9 +10,10 @@ use leasehold_common::exit::Failure;
 use leasehold_config::address::is_loopback;
 use leasehold_proto::v1::StoreMember;
 use leasehold_proto_grpc::files::replace;
-use leasehold_proto_grpc::identity::{FIRST_ADMIN, Identity, Role};
+use leasehold_proto_grpc::identity::{FIRST_ADMIN, FIRST_STORE, Identity, Role};
 use leasehold_proto_grpc::signer::{SIGNER_FILE, add_host_names, hosts_of};
 
+use super::network::{GENERATED_FILE, NetworkFile};
 use super::site::{Node, Site};
 use crate::config::AnyConfig;
 use crate::setup::address::own_host_names;
@@ -27,7 +28,7 @@ pub(super) const TOP_LEVEL: [&str; 12] = [
     "frontend.toml",
     "admin.first-start",
     "viewer.toml",
-    "network.toml",
+    GENERATED_FILE,
     "authority",
     "admin",
     "viewer",
@@ -39,7 +40,9 @@ pub(super) const TOP_LEVEL: [&str; 12] = [
 
 /// Writes the site into an empty directory. `packaged` means that the nodes will run as the package's services.
 pub(super) fn write(site: &Site, dir: &Path, packaged: bool) -> Result<(), Failure> {
-    write_checked(&dir.join("network.toml"), &network_toml(site))?;
+    if let NetworkFile::Generated { text, .. } = &site.network {
+        write_checked(&dir.join(GENERATED_FILE), text)?;
+    }
     create_private_dir(&dir.join("authority"))?;
     let ca = CertificateAuthority::create(&dir.join("authority"), &site.cluster)?;
 
@@ -99,7 +102,8 @@ pub(super) fn write(site: &Site, dir: &Path, packaged: bool) -> Result<(), Failu
         )?;
     }
 
-    let attached = site.interface.clone().map(|name| (name, "lan".to_owned()));
+    let link = site.network.link();
+    let attached = site.interface.clone().map(|name| (name, link.to_owned()));
     for node in &site.frontends {
         // The files for another machine are copied to its package's directory.
         let texts = NodeFiles {
@@ -120,7 +124,24 @@ pub(super) fn write(site: &Site, dir: &Path, packaged: bool) -> Result<(), Failu
     FirstStart::of(&dir.join("admin.toml"))
         .create()
         .map_err(|error| write_error(dir, &error))?;
-    write_role(dir, Role::Admin, FIRST_ADMIN, texts.profile(Role::Admin))
+    write_role(
+        dir,
+        Role::Admin,
+        &admin_name(site)?,
+        texts.profile(Role::Admin),
+    )
+}
+
+/// A profile that renews must end with the first machine, and its name is what ties it to that machine.
+fn admin_name(site: &Site) -> Result<String, Failure> {
+    let first = &site.stores[0].name;
+    if !site.has_signer || first == FIRST_STORE {
+        return Ok(FIRST_ADMIN.to_owned());
+    }
+
+    let node = Identity::new(site.cluster.as_str(), Role::Store, first.as_str())
+        .map_err(Failure::usage)?;
+    Ok(node.local_admin().name().to_owned())
 }
 
 /// The host names and addresses for a certificate. Only store nodes have any.
@@ -188,32 +209,4 @@ fn write_checked(path: &Path, text: &str) -> Result<(), Failure> {
             lines.join("\n")
         ))
     })
-}
-
-fn list(items: impl Iterator<Item = String>) -> toml::Value {
-    items.collect::<Vec<_>>().into()
-}
-
-fn network_toml(site: &Site) -> String {
-    let mut text = "# After editing this file, run: leasehold network apply FILE\n".to_owned();
-
-    text += &format!(
-        "\nfrontends = {}\n",
-        list(site.frontends.iter().map(|node| node.name.clone()))
-    );
-
-    if !site.dns.is_empty() {
-        text += &format!(
-            "\n[options]\ndns_servers = {}\n",
-            list(site.dns.iter().map(ToString::to_string))
-        );
-    }
-
-    let prefix = site.prefix;
-    text += &format!("\n[[link]]\nname = \"lan\"\nprefixes = [\"{prefix}\"]\n");
-    text += &format!("pool = [{{ addresses = \"{prefix}\" }}");
-    if let Some((prefixes, length)) = site.delegated {
-        text += &format!(", {{ prefixes = \"{prefixes}\", delegated_length = {length} }}");
-    }
-    text + "]\n"
 }

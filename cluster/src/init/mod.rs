@@ -2,6 +2,7 @@
 
 mod arguments;
 mod files;
+mod network;
 mod prompts;
 mod site;
 mod start;
@@ -39,8 +40,9 @@ pub(crate) fn run(mut command: InitCommand) -> Result<(), Failure> {
         ));
     }
 
-    ensure_unused(&dir)?;
+    ensure_unused(&dir, &command)?;
     if command.prefix.is_none()
+        && command.network.is_none()
         && let Some(mut terminal) = output::terminal()
     {
         prompts::prompt(&mut command, &mut terminal, &mut std::io::stdin().lock())?;
@@ -54,7 +56,7 @@ pub(crate) fn run(mut command: InitCommand) -> Result<(), Failure> {
     write(&site, &dir)?;
     output::print(site.summary(&dir))?;
     if command.start {
-        start::start(&dir)
+        start::start(&site, &dir)
     } else {
         output::print(site.next_steps(&dir))
     }
@@ -66,9 +68,10 @@ fn has_site(dir: &Path) -> bool {
     has("admin.toml") && (has("store.toml") || has("authority") || has("machines"))
 }
 
-fn ensure_unused(dir: &Path) -> Result<(), Failure> {
+fn ensure_unused(dir: &Path, command: &InitCommand) -> Result<(), Failure> {
     match files::TOP_LEVEL
         .iter()
+        .filter(|name| command.network.is_none() || **name != network::GENERATED_FILE)
         .map(|name| dir.join(name))
         .find(|path| path.symlink_metadata().is_ok())
     {

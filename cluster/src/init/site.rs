@@ -5,14 +5,16 @@ use std::path::Path;
 
 use leasehold_client::Contexts;
 use leasehold_config::PACKAGE_DIR;
-use leasehold_proto::types::Prefix;
 
 use super::arguments::InitCommand;
+use super::network::NetworkFile;
 use crate::setup::address::{HttpListen, STORE_PORT};
 use crate::setup::services::shell_quote;
 
 /// Frontends are called `fe-a` to `fe-z`.
 const FRONTENDS_MAX: usize = 26;
+/// A machine's profiles are called `ROLE.NAME`, which must be a valid name too.
+const NAME_LEN_MAX: usize = 54;
 
 /// A store node or a frontend.
 #[derive(Debug)]
@@ -27,12 +29,9 @@ pub(super) struct Site {
     pub(super) cluster: String,
     pub(super) stores: Vec<Node>,
     pub(super) frontends: Vec<Node>,
-    pub(super) prefix: Prefix,
+    pub(super) network: NetworkFile,
     pub(super) interface: Option<String>,
     pub(super) relay_interface: Option<String>,
-    /// The delegation pool and the delegated length.
-    pub(super) delegated: Option<(Prefix, u8)>,
-    pub(super) dns: Vec<Ipv6Addr>,
     pub(super) metrics: IpAddr,
     pub(super) http: HttpListen,
     /// The address of this machine's store node, if other machines can join it.
@@ -52,25 +51,39 @@ impl Node {
     }
 }
 
+fn duplicate(items: &[String]) -> Option<&String> {
+    let mut all = items.iter().enumerate();
+    all.find_map(|(at, item)| items[..at].contains(item).then_some(item))
+}
+
 /// One node for each host, or a single one on this machine if there are no hosts.
 fn nodes(
     hosts: &[String],
+    names: &[String],
     option: &str,
-    name: impl Fn(usize) -> String,
+    default_name: impl Fn(usize) -> String,
 ) -> Result<Vec<Node>, String> {
-    if let Some((_, duplicate)) = hosts
-        .iter()
-        .enumerate()
-        .find(|(at, host)| hosts[..*at].contains(host))
-    {
+    if let Some(host) = duplicate(hosts) {
         return Err(format!(
-            "{option} lists {duplicate} twice; each node needs a separate machine"
+            "{option} lists {host} twice; each node needs a separate machine"
         ));
     }
 
-    Ok((0..hosts.len().max(1))
+    let count = hosts.len().max(1);
+    if ![0, count].contains(&names.len()) || duplicate(names).is_some() {
+        return Err(format!(
+            "{option}-name needs a different name for each node, {count} in all"
+        ));
+    }
+    if let Some(name) = names.iter().find(|name| name.len() > NAME_LEN_MAX) {
+        return Err(format!(
+            "{option}-name: `{name}` is too long; use at most {NAME_LEN_MAX} characters"
+        ));
+    }
+
+    Ok((0..count)
         .map(|at| Node {
-            name: name(at),
+            name: names.get(at).cloned().unwrap_or_else(|| default_name(at)),
             host: hosts.get(at).cloned(),
         })
         .collect())
@@ -78,10 +91,6 @@ fn nodes(
 
 impl Site {
     pub(super) fn from_command(command: &InitCommand) -> Result<Self, String> {
-        let prefix = command.prefix.ok_or(
-            "missing --prefix; specify the client link, for example --prefix 2001:db8:1::/64 --interface \
-             eth0, or run in a terminal to be prompted",
-        )?;
         if ![0, 1, 3, 5].contains(&command.store.len()) {
             return Err(format!(
                 "--store lists {} nodes; specify three or five, or one for testing",
@@ -95,19 +104,23 @@ impl Site {
         }
 
         let letter = |at| ('a'..='z').nth(at).unwrap_or('z');
+        let stores = nodes(&command.store, &command.store_name, "--store", |at| {
+            format!("store-{}", at + 1)
+        })?;
+        let frontends = nodes(
+            &command.frontend,
+            &command.frontend_name,
+            "--frontend",
+            |at| format!("fe-{}", letter(at)),
+        )?;
+
         Ok(Self {
             cluster: command.cluster.clone().unwrap_or_else(|| "site".to_owned()),
-            stores: nodes(&command.store, "--store", |at| format!("store-{}", at + 1))?,
-            frontends: nodes(&command.frontend, "--frontend", |at| {
-                format!("fe-{}", letter(at))
-            })?,
-            prefix,
+            network: NetworkFile::from_command(command, &frontends)?,
+            stores,
+            frontends,
             interface: command.interface.clone(),
             relay_interface: command.relay_interface.clone(),
-            delegated: command
-                .delegate
-                .map(|prefix| (prefix, command.delegated_length.unwrap_or(56))),
-            dns: command.dns.clone(),
             metrics: command.metrics.unwrap_or(Ipv6Addr::LOCALHOST.into()),
             http: command.http.unwrap_or_default(),
             address: command.address.clone(),
@@ -163,25 +176,31 @@ impl Site {
             _ => "",
         };
 
+        let network = match &self.network {
+            NetworkFile::Generated { prefix, .. } => {
+                format!("\n  network.toml  network file for link {prefix}")
+            }
+            NetworkFile::Given { .. } => String::new(),
+        };
+
         let login = self.http.login_hint(&self.address_of(&self.stores[0]));
         let login = login.map_or_else(String::new, |hint| format!("\n{hint}"));
         format!(
             "Wrote the files for cluster `{}` to directory `{}`:
   store nodes   {} (hourly backups; lease history is kept for 90 days)
-  frontends     {}
-  network.toml  network file for link {}
+  frontends     {}{network}
   admin.toml    your administrator profile
   authority/    the CA; keep it secret and back it up ({certificates}){joining}{login}",
             self.cluster,
             dir.display(),
             names(&self.stores),
             names(&self.frontends),
-            self.prefix
         )
     }
 
     pub(super) fn next_steps(&self, dir: &Path) -> String {
         let is_packaged = dir == Path::new(PACKAGE_DIR);
+        let network = shell_quote(&self.network.path(dir).display().to_string());
         let dir = shell_quote(&dir.display().to_string());
         let mut lines = vec!["\nNext:".to_owned()];
 
@@ -212,7 +231,7 @@ impl Site {
         } else {
             format!("leasehold -c {dir}/admin.toml")
         };
-        lines.push(format!("  {admin} network apply {dir}/network.toml"));
+        lines.push(format!("  {admin} network apply {network}"));
         lines.push(format!("  {admin} status"));
         lines.join("\n")
     }

@@ -11,6 +11,7 @@ use leasehold_common::exit::Failure;
 use leasehold_common::output;
 use leasehold_proto::v1;
 
+use super::site::Site;
 use crate::setup::services::{self, UNITS};
 
 /// Never bootstraps or applies a network, since the store may be empty because it has lost its data.
@@ -27,8 +28,8 @@ pub(super) fn start_existing(dir: &Path) -> Result<(), Failure> {
     Ok(())
 }
 
-pub(super) fn start(dir: &Path) -> Result<(), Failure> {
-    let network = dir.join("network.toml");
+pub(super) fn start(site: &Site, dir: &Path) -> Result<(), Failure> {
+    let network = site.network.path(dir);
     let apply = format!(
         "leasehold -c {} network apply {}",
         dir.join("admin.toml").display(),
@@ -80,7 +81,9 @@ pub(super) fn start(dir: &Path) -> Result<(), Failure> {
     }
 
     wait_for("the frontend did not come up", |status| {
-        status.relationships.iter().all(|r| r.primary_live)
+        // The network may also list frontends that have yet to join.
+        let mut relationships = status.relationships.iter();
+        relationships.any(|r| r.primary_live || r.secondary_live)
     })?;
     output::print(
         "Both services are running. Check them with `leasehold status`, and list leases with \

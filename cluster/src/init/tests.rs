@@ -3,6 +3,7 @@
 use std::os::unix::fs::PermissionsExt;
 
 use clap::Parser;
+use leasehold_proto_grpc::tls::{certificate_info, certificates_in};
 
 use super::prompts;
 use super::*;
@@ -110,12 +111,47 @@ fn invalid_settings_leave_no_files() {
             "--prefix 2001:db8::/64 --store .. --frontend a",
             "invalid host",
         ),
+        ("--prefix 2001:db8::/64 --store-name a,b", "1 in all"),
+        (
+            "--prefix 2001:db8::/64 --store a --frontend a,b --frontend-name x,x",
+            "a different name",
+        ),
+        ("--network missing.toml", "missing.toml: cannot read"),
         ("--prefix 10.0.0.0/8", "not an IPv6 prefix"),
     ] {
         let message = init(dir.path(), line).unwrap_err().message;
         assert!(message.contains(expected), "{line}: {message}");
         assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 0, "{line}");
     }
+}
+
+#[test]
+fn a_site_can_have_its_own_network_file_and_names() {
+    let dir = tempfile::tempdir().unwrap();
+    let network = dir.path().join("network.toml");
+    let text = "frontends = ['east', 'west']\n[[link]]\nname = 'office'\nprefixes = ['2001:db8::/64']\n\
+                pool = [{ addresses = '2001:db8::/64' }]\n";
+    fs::write(&network, text).unwrap();
+
+    let line = format!(
+        "--network {} --interface eth0 --store-name db",
+        network.display()
+    );
+    let message = init(dir.path(), &line).unwrap_err().message;
+    assert!(
+        message.ends_with("one that it has: east, west"),
+        "{message}"
+    );
+
+    init(dir.path(), &format!("{line} --frontend-name west")).unwrap();
+    assert_eq!(fs::read_to_string(&network).unwrap(), text);
+    let frontend = fs::read_to_string(dir.path().join("frontend.toml")).unwrap();
+    assert!(frontend.contains("name = \"west\"") && frontend.contains("link = \"office\""));
+
+    // Replacing the machine must revoke its admin profile.
+    let pem = fs::read_to_string(dir.path().join("admin/cert.pem")).unwrap();
+    let admin = certificate_info(&certificates_in(&pem)[0]).unwrap();
+    assert_eq!(admin.identity.machine(admin.renews).unwrap().name(), "db");
 }
 
 #[test]
@@ -127,7 +163,7 @@ fn prompts_again_after_invalid_input() {
 
     let site = Site::from_command(&command).unwrap();
     assert_eq!(
-        (site.stores.len(), site.frontends.len(), site.dns.len()),
+        (site.stores.len(), site.frontends.len(), command.dns.len()),
         (3, 2, 1)
     );
     assert_eq!(

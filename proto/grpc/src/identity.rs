@@ -19,7 +19,7 @@ const SCHEME: &str = "leasehold://";
 pub const STORE_HOST_NAME: &str = "leasehold-store";
 
 /// The names that `init` gives to the first store node and to the admin profile.
-const FIRST_STORE: &str = "store-1";
+pub const FIRST_STORE: &str = "store-1";
 pub const FIRST_ADMIN: &str = "admin";
 
 /// Longest cluster or node name, in bytes.
