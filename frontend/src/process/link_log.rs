@@ -51,7 +51,7 @@ impl LinkLog {
         let refused = self.refused_due(now, engine.take_clients_at_limit());
         let (entries, left_out) = engine.take_registration_log();
         let network = engine.network().map(AsRef::as_ref);
-        for ClientAtLimit { link, max, .. } in refused {
+        for ClientAtLimit { link, max } in refused {
             let link = link_name(network, link);
             // Log reference: A client was refused a lease because it has reached `leases_per_client`.
             // `leasehold find LINK` shows which. Make sure that cloned machines have unique DUIDs, or raise the limit.
@@ -201,13 +201,9 @@ mod tests {
     #[test]
     fn client_at_limit_is_logged_once_per_link() {
         let mut log = LinkLog::default();
-        let at_limit = |link| {
-            let duid = leasehold_proto::types::Duid::new(&[0, 3, 0, 1, 7]).expect("a DUID");
-            ClientAtLimit {
-                link: LinkId(link),
-                duid,
-                max: 8,
-            }
+        let at_limit = |link| ClientAtLimit {
+            link: LinkId(link),
+            max: 8,
         };
         assert_eq!(
             log.refused_due(at(0), vec![at_limit(1), at_limit(2)]).len(),

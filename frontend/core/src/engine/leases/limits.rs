@@ -16,7 +16,7 @@ use super::records::{ENDED_LIMIT_FACTOR, LeaseUse, Record, Records};
 use crate::codec::Ia;
 use leasehold_model::network::Limits;
 use leasehold_proto::lease::LeaseState;
-use leasehold_proto::types::{Duid, Iaid, LinkId, PoolId};
+use leasehold_proto::types::{Iaid, LinkId, PoolId};
 
 /// A client's never-renewed leases may take up an eighth of a pool.
 const SHARE_OF_POOL: u64 = 8;
@@ -27,7 +27,6 @@ const UNRENEWED_MAX: u32 = 4096;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ClientAtLimit {
     pub link: LinkId,
-    pub duid: Duid,
     /// The limit (`leases_per_client`).
     pub max: u32,
 }

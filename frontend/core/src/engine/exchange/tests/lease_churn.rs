@@ -135,11 +135,7 @@ fn renewed_leases_count_towards_limit() {
         Some(status::NO_ADDRS_AVAIL)
     );
     let refused = fx.engine.take_clients_at_limit();
-    assert_eq!(
-        (refused.len(), refused[0].duid.as_bytes(), refused[0].max),
-        (1, DUID, 8),
-        "for the log"
-    );
+    assert_eq!((refused.len(), refused[0].max), (1, 8), "for the log");
     // The partner reaches the same count from the store's records alone.
     let mut fx = Fixture::new();
     fx.wait(3_600_000);

@@ -36,7 +36,7 @@ use crate::engine::settings::Limits;
 use leasehold_model::network::Network;
 use leasehold_model::session::Inquiry;
 use leasehold_proto::time::{Lifetime, LocalTime};
-use leasehold_proto::types::{Duid, FrontendId, LinkId, PoolId, Prefix, UpdateSeq};
+use leasehold_proto::types::{FrontendId, LinkId, PoolId, Prefix, UpdateSeq};
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -243,14 +243,10 @@ impl Leases {
             .counts_of_client(ia)
             .is_some_and(|client| client.active() >= max);
 
-        if is_at_limit && let Ok(duid) = Duid::new(ia.duid) {
+        if is_at_limit {
             self.clients_at_limit
                 .entry(ia.link)
-                .or_insert(ClientAtLimit {
-                    link: ia.link,
-                    duid,
-                    max,
-                });
+                .or_insert(ClientAtLimit { link: ia.link, max });
         }
     }
 
