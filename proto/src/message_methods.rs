@@ -24,16 +24,13 @@ impl v1::ListHostsRequest {
         self.sources.is_empty() || self.sources.iter().any(|wanted| wanted == source)
     }
 
-    /// Whether a host matches `link`, `mac` and `sources`.
+    /// Whether a host matches `link` and `sources`.
     #[must_use]
     pub fn selects(&self, info: &v1::HostInfo) -> bool {
         let Some(host) = &info.host else { return false };
 
-        let mut addresses = std::iter::once(&host.link_layer).chain(&host.other_link_layers);
-        // The first two bytes are the hardware type.
         (self.link.is_empty() || self.link.eq_ignore_ascii_case(&host.link))
             && self.selects_source(info.source())
-            && (self.mac.is_empty() || addresses.any(|typed| typed.get(2..) == Some(&self.mac)))
     }
 }
 

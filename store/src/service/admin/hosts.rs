@@ -3,13 +3,14 @@
 use std::sync::Arc;
 
 use leasehold_model::host::Host;
+use leasehold_model::search::{Identifiers, Needle};
 use leasehold_proto::v1;
 use leasehold_store_core::machine::{HOSTS_PER_COMMAND, Machine};
 use tonic::Status;
 
 use super::limits::{check_size, prefix};
 use super::reservations;
-use super::scan::link_filter;
+use super::scan::{link_filter, mac_needle};
 
 /// Returns one page of hosts.
 pub(super) fn page(
@@ -57,9 +58,26 @@ pub(super) fn page(
     hosts.retain(|host| at.is_none_or(|at| host.fixed.iter().any(|fixed| fixed.overlaps(at))));
     // There may be a million answers, which are costly to convert.
     hosts.retain(|host| host.answer().is_none() || request.selects_source("lookup"));
+    if !request.mac.is_empty() {
+        let mac = mac_needle(&request.mac)?;
+        hosts.retain(|host| has_mac(machine, host, &mac));
+    }
+
     let mut hosts = Vec::from_iter(hosts.into_iter().map(|host| info(machine, host)));
     hosts.retain(|info| request.selects(info));
     Ok(v1::ListHostsAnswer { hosts, next })
+}
+
+/// A host that is identified by its DUID or its line has the MAC address of the client that holds its lease.
+fn has_mac(machine: &Machine, host: &Host, mac: &Needle) -> bool {
+    let mut leases = host
+        .fixed
+        .iter()
+        .filter(|prefix| !reservations::is_pending(machine, **prefix))
+        .filter_map(|prefix| reservations::active_lease(machine, *prefix));
+
+    mac.matches_exactly(&Identifiers::of_host(host))
+        || leases.any(|lease| mac.matches_exactly(&Identifiers::of_lease(&lease)))
 }
 
 pub(super) fn info(machine: &Machine, host: &Host) -> v1::HostInfo {

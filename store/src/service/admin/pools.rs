@@ -216,8 +216,15 @@ fn share(share: PoolShare) -> v1::PoolShare {
 }
 
 /// Lease counts across all pools, in state order.
-pub(super) fn lease_totals(machine: &Machine) -> Vec<v1::StateCount> {
-    machine.lease_totals().iter().map(state_count).collect()
+/// Omits the `replaced` active records, which are counted as fixed leases.
+pub(super) fn lease_totals(machine: &Machine, replaced: u64) -> Vec<v1::StateCount> {
+    let mut totals = machine.lease_totals();
+    for (state, count) in &mut totals {
+        if *state == LeaseState::Active {
+            *count = count.saturating_sub(replaced);
+        }
+    }
+    totals.iter().map(state_count).collect()
 }
 
 fn state_count((state, count): &(LeaseState, u64)) -> v1::StateCount {

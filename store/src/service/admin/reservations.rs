@@ -1,6 +1,7 @@
 //! Views of reservations: what blocks them, their counts and their fixed leases.
 
 use std::cmp::Reverse;
+use std::sync::Arc;
 
 use leasehold_model::host::{Access, Host, Reservation};
 use leasehold_model::identity::Identity;
@@ -134,16 +135,23 @@ fn is_holders(machine: &Machine, reservation: &Reservation, duid: &Duid, lease: 
     lease.binding.duid == *duid || line.is_some_and(|line| line.includes(link, client, setting))
 }
 
+fn is_active(lease: &Lease) -> bool {
+    lease.state == LeaseState::Active
+}
+
+/// The active lease of a reserved address or prefix. While the reservation is pending, it may be another client's.
+pub(super) fn active_lease(machine: &Machine, prefix: Prefix) -> Option<Arc<Lease>> {
+    let fixed = machine
+        .reservation(prefix)
+        .and_then(|reservation| machine.fixed_lease(reservation));
+    // A lease that was reserved for its client stays in its pool until the next renewal.
+    fixed
+        .or_else(|| machine.lease(prefix))
+        .filter(|lease| is_active(lease))
+}
+
 pub(super) fn host_state(machine: &Machine, host: &Host) -> v1::HostState {
-    let is_leased = |prefix: &Prefix| {
-        let fixed = machine
-            .reservation(*prefix)
-            .and_then(|reservation| machine.fixed_lease(reservation));
-        // A lease that was reserved for its client stays in its pool until the next renewal.
-        fixed
-            .or_else(|| machine.lease(*prefix))
-            .is_some_and(|lease| lease.state == LeaseState::Active)
-    };
+    let is_leased = |prefix: &Prefix| active_lease(machine, *prefix).is_some();
 
     if host.fixed.iter().any(|prefix| is_pending(machine, *prefix)) {
         v1::HostState::Waiting
@@ -248,6 +256,8 @@ pub(super) struct Counts {
     pub(super) all: u64,
     pub(super) waiting: u64,
     pub(super) leased: u64,
+    /// Active pool records that a fixed lease has replaced. They stay until they expire.
+    pub(super) replaced: u64,
 }
 
 /// Counts reservations, releasing the lock between chunks.
@@ -265,11 +275,12 @@ pub(super) async fn count(replica: &SharedReplica) -> Counts {
                     reservation.prefix,
                     Some(reservation),
                 ));
-                counts.leased += u64::from(
-                    machine
-                        .fixed_lease(reservation)
-                        .is_some_and(|l| l.state == LeaseState::Active),
-                );
+
+                if let Some(fixed) = machine.fixed_lease(reservation) {
+                    let in_pool = machine.lease(reservation.prefix);
+                    counts.leased += u64::from(is_active(&fixed));
+                    counts.replaced += u64::from(in_pool.is_some_and(|lease| is_active(&lease)));
+                }
             }
         }
 

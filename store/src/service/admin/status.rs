@@ -74,7 +74,7 @@ impl AdminService {
             cluster_id: replica.machine.cluster_id().0,
             term: metrics.term,
             applied_index: replica.machine.applied().0,
-            leases: pools::lease_totals(&replica.machine),
+            leases: pools::lease_totals(&replica.machine, reserved.replaced),
             incarnation: u32::from(incarnation),
             frontends_awaited: replica
                 .machine
