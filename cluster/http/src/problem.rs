@@ -67,6 +67,14 @@ impl Problem {
         Self::new(StatusCode::CONFLICT, "confirmation_required", detail)
     }
 
+    /// The console shows `detail` beside a checkbox, so only `hint` names the parameter.
+    pub(crate) fn lease_loss(detail: impl Display) -> Self {
+        Self::new(StatusCode::CONFLICT, "lease_loss", detail).with(
+            "hint",
+            "to continue, repeat the request with allow_lease_loss=true",
+        )
+    }
+
     pub(crate) fn from_code(code: Code, detail: impl Display) -> Self {
         let (status, code) = match code {
             Code::InvalidArgument => (StatusCode::BAD_REQUEST, "invalid_argument"),
@@ -117,6 +125,7 @@ impl Problem {
                 "status": { "type": "integer" },
                 "code": { "type": "string", "description": "The kind of error. Stable between releases." },
                 "detail": { "type": "string", "description": "What is wrong and what to do." },
+                "hint": { "type": "string", "description": "How to do that in this API." },
             },
         })
     }

@@ -1,7 +1,6 @@
 //! Reads and changes single host reservations.
 
 use axum::Json;
-use axum::http::StatusCode;
 use axum::http::header::{ETAG, IF_MATCH, IF_NONE_MATCH};
 use axum::response::IntoResponse;
 use leasehold_client::StoreAccess;
@@ -20,6 +19,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
+use super::leases::parameter;
 use crate::call::{self, Call, Page, Stale};
 use crate::conditions;
 use crate::problem::Problem;
@@ -33,7 +33,8 @@ pub(super) fn routes() -> Vec<Route> {
             list,
         )
         .calls(&["Admin/ListHosts"])
-        .query::<ListQuery>()
+        .query::<Filter>()
+        .query::<Paging>()
         .returns::<Page<HostReservation>>(),
         Route::new("GET /v1/hosts/{name}", "Returns a host reservation.", get)
             .calls(&["Admin/ListHosts"])
@@ -140,22 +141,25 @@ fn to_wire(
     Ok(host)
 }
 
-/// Only options need the network configuration, which can be several megabytes.
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(default)]
-struct ListQuery {
+pub(super) struct Filter {
     /// Only reservations that overlap this address or prefix.
     address: Option<String>,
     /// Only reservations on this link.
     link: Option<String>,
-    /// Only reservations for this MAC address, in any common notation.
+    /// Only reservations for this MAC address, in any common notation, or whose lease it holds.
     mac: Option<String>,
     /// Only reservations from these sources, separated by commas: `file`, `store`, or `lookup` for answers.
     source: Option<String>,
+    stale: bool,
+}
+
+#[derive(Deserialize, JsonSchema)]
+struct Paging {
     #[schemars(range(min = 1, max = call::LIMIT_MAX))]
     limit: Option<u32>,
     cursor: Option<String>,
-    stale: bool,
 }
 
 fn parse_sources(list: &str) -> Result<Vec<String>, Problem> {
@@ -171,41 +175,42 @@ fn parse_sources(list: &str) -> Result<Vec<String>, Problem> {
     Ok(sources)
 }
 
-async fn list(call: Call) -> Result<impl IntoResponse, Problem> {
-    let ListQuery {
+/// The request for the first page of the hosts that the [`Filter`] selects.
+pub(super) fn selection(call: &Call) -> Result<v1::ListHostsRequest, Problem> {
+    let Filter {
         address,
         link,
         mac,
         source,
-        limit,
-        cursor,
         stale,
     } = call.query()?;
-    let at = address.map(|text| text.parse::<Prefix>()).transpose();
-    let at = at
-        .map_err(|why| Problem::invalid(format!("address: {why}")))?
-        .map(Into::into);
+    let at = parameter("address", address, |text| {
+        text.parse::<Prefix>().map_err(|why| why.to_string())
+    })?;
+    let mac = parameter("mac", mac, parse_mac)?;
+
+    Ok(v1::ListHostsRequest {
+        stale,
+        at: at.map(Into::into),
+        from: Some(v1::HostsPosition::default()),
+        link: link.unwrap_or_default(),
+        mac: mac.map(|mac| mac.0).unwrap_or_default(),
+        names: Vec::new(),
+        sources: parse_sources(source.as_deref().unwrap_or_default())?,
+    })
+}
+
+async fn list(call: Call) -> Result<impl IntoResponse, Problem> {
+    let Paging { limit, cursor } = call.query()?;
 
     // The store's pages have a fixed size, so a cursor also says how much of one to skip.
     let (of_file, after, mut skip): (u64, String, usize) = match &cursor {
         Some(cursor) => call::position(cursor)?,
         None => (0, String::new(), 0),
     };
-    let from = Some(v1::HostsPosition { of_file, after });
-
-    let mac = mac
-        .as_deref()
-        .map(parse_mac)
-        .transpose()
-        .map_err(|why| Problem::invalid(format!("mac: {why}")))?;
     let mut request = v1::ListHostsRequest {
-        stale,
-        at,
-        from,
-        link: link.unwrap_or_default(),
-        mac: mac.map(|mac| mac.0).unwrap_or_default(),
-        names: Vec::new(),
-        sources: parse_sources(source.as_deref().unwrap_or_default())?,
+        from: Some(v1::HostsPosition { of_file, after }),
+        ..selection(&call)?
     };
     let limit = call::limit(limit)?;
 
@@ -245,7 +250,7 @@ async fn list(call: Call) -> Result<impl IntoResponse, Problem> {
     }
 
     Ok(Json(Page {
-        items: resources(&call.access, stale, found).await?,
+        items: resources(&call.access, request.stale, found).await?,
         next_cursor,
     }))
 }
@@ -343,7 +348,7 @@ impl HostOutcome {
             let detail = reword(&result.refusal);
             return Err(match result.cause() {
                 HostRefusal::Invalid => Problem::invalid(detail),
-                HostRefusal::LeaseLoss => Problem::new(StatusCode::CONFLICT, "lease_loss", detail),
+                HostRefusal::LeaseLoss => Problem::lease_loss(detail),
                 HostRefusal::Modified => Problem::precondition_failed(detail),
                 HostRefusal::Unspecified | HostRefusal::Aborted => Problem::refused(detail),
             });
@@ -353,7 +358,7 @@ impl HostOutcome {
         let warnings = match waits {
             Some(waits) => waits.iter().map(|wait| waits::line(&wait.0)).collect(),
             None => {
-                vec!["the change may not be in effect yet; see /v1/reservation-waits".to_owned()]
+                vec!["the change may not be in effect yet; check the state of the host".to_owned()]
             }
         };
         Ok(Self {
@@ -363,11 +368,14 @@ impl HostOutcome {
     }
 }
 
-/// Replaces the names of flags and network file keys with those of this API. This works on text, because the store
-/// sends its refusals as text, with the names in the middle of sentences.
+/// Replaces the names of flags and network file keys with words that suit both this API and the console. This works on
+/// text, because the store sends its refusals as text, with the names in the middle of sentences.
 pub(super) fn reword(message: &str) -> String {
     message
-        .replace("--allow-lease-loss", "allow_lease_loss=true")
+        .replace(
+            "use --allow-lease-loss",
+            "allow clients to lose their leases",
+        )
         .replace("link_layer", "mac")
 }
 

@@ -12,14 +12,13 @@ use leasehold_client::hosts::{
 };
 use leasehold_client::model::HostReservation;
 use leasehold_common::output::LISTED_MAX;
-use leasehold_proto::v1;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use tokio::runtime::Handle;
 
-use super::hosts::reword;
+use super::hosts::{Filter, reword, selection};
 use super::spreadsheet;
-use crate::call::{self, Call, Stale};
+use crate::call::{self, Call};
 use crate::problem::Problem;
 use crate::route::Route;
 
@@ -44,11 +43,11 @@ pub(super) fn routes() -> Vec<Route> {
         .returns::<HostImport>(),
         Route::new(
             "GET /v1/hosts.csv",
-            "Exports the store's host reservations.",
+            "Exports host reservations, by default those of the store.",
             export,
         )
         .calls(&["Admin/ListHosts"])
-        .query::<Stale>()
+        .query::<Filter>()
         .produces("text/csv"),
     ]
 }
@@ -232,31 +231,30 @@ async fn import(call: Call) -> Result<impl IntoResponse, Problem> {
 }
 
 async fn export(call: Call) -> Result<impl IntoResponse, Problem> {
-    let Stale { stale } = call.query()?;
-    let notation = hosts::notation(&call.access, stale).await?;
+    let mut first = selection(&call)?;
+    // The others cannot be imported again.
+    if first.sources.is_empty() {
+        first.sources.push("store".to_owned());
+    }
+    let notation = hosts::notation(&call.access, first.stale).await?;
 
-    let start = (call.access, Some(v1::HostsPosition::default()));
-    let pages = stream::try_unfold(start, move |(access, from)| async move {
-        if from.is_none() {
+    let pages = stream::try_unfold((call.access, first), |(access, mut request)| async move {
+        if request.from.is_none() {
             return Ok(None);
         }
-        let request = v1::ListHostsRequest {
-            stale,
-            from,
-            ..Default::default()
-        };
+
         let page = access
             .call(async |mut store| store.list_hosts(request.clone()).await)
             .await;
-        page.map(|page| Some((page.hosts, (access, page.next))))
+        page.map(|page| {
+            request.from = page.next;
+            Some((page.hosts, (access, request)))
+        })
     });
 
     let rows = pages.map_ok(move |page| {
-        let stored = page
-            .into_iter()
-            .filter(|info| info.source() == "store")
-            .filter_map(|info| info.host);
-        stored.map(|host| hosts::cells(&notation, host)).collect()
+        let found = page.into_iter().filter_map(|info| info.host);
+        found.map(|host| hosts::cells(&notation, host)).collect()
     });
     spreadsheet::download("hosts.csv", hosts::titles(), rows).await
 }

@@ -167,7 +167,7 @@ struct Paging {
 }
 
 /// Parses an optional query parameter. The error starts with its name.
-fn parameter<T>(
+pub(super) fn parameter<T>(
     name: &str,
     text: Option<String>,
     parse: fn(&str) -> Result<T, String>,

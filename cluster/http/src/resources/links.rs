@@ -201,5 +201,5 @@ async fn draft(call: &Call, link: Option<Map<String, Value>>) -> Result<Draft, P
 }
 
 fn missing(name: &str) -> Problem {
-    Problem::not_found(format!("there is no link `{name}`; see /v1/links"))
+    Problem::not_found(format!("there is no link `{name}`"))
 }

@@ -409,10 +409,9 @@ async fn carry_out(
             .with("undone", plan.change.undone));
     }
     if plan.change.disruptive && !query.allow_lease_loss {
-        let detail = "clients would lose their leases or their server. Nothing was changed; review the change \
-                      with dry_run=true, and add allow_lease_loss=true if this is intended";
-        return Err(Problem::new(StatusCode::CONFLICT, "lease_loss", detail)
-            .with("effects", plan.change.effects));
+        let detail = "clients would lose their leases or their server. Nothing was changed; review the \
+                      effects, and allow them if they are intended";
+        return Err(Problem::lease_loss(detail).with("effects", plan.change.effects));
     }
 
     let applied = plan.apply(access, !query.allow_lease_loss).await;
