@@ -57,6 +57,8 @@ pub struct ClientLease {
     pub reconfigure: bool,
     /// Whether the address is kept out of use, after a Decline or by an operator.
     pub in_quarantine: bool,
+    /// Whether the quarantine lasts only until the client's lease expires, because an operator has ended either.
+    pub awaits_expiry: bool,
     /// `null` if only an operator can end the quarantine, or if there is none.
     pub quarantine_until: Option<String>,
     /// After a restore, why the lease is not known to be current.
@@ -117,6 +119,7 @@ impl From<&v1::LeaseInfo> for ClientLease {
             version: (lease.version > 0).then_some(lease.version),
             reconfigure: lease.reconfigure,
             in_quarantine,
+            awaits_expiry: info.awaits_expiry,
             quarantine_until: if in_quarantine {
                 clock.text(info.quarantine_until_ms)
             } else {

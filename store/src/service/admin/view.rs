@@ -70,6 +70,7 @@ pub(crate) fn lease(replica: &Replica, lease: &Lease) -> v1::LeaseInfo {
         },
         reserved_for,
         declined: machine.is_declined(lease),
+        awaits_expiry: machine.awaits_expiry(lease),
         clock: replica
             .wall_clock
             .readings_for(&times.map(ClusterTime::as_millis)),

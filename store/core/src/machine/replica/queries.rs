@@ -544,6 +544,14 @@ impl Machine {
         lease.state == LeaseState::Abandoned && !self.leases.quarantines.contains_key(&lease.prefix)
     }
 
+    /// Whether an operator's quarantine is over, so that only the promised lifetimes keep the lease out of use.
+    #[must_use]
+    pub fn awaits_expiry(&self, lease: &Lease) -> bool {
+        let requested = self.leases.quarantines.get(&lease.prefix);
+        lease.state == LeaseState::Abandoned
+            && requested.is_some_and(|until| *until <= self.cluster.time)
+    }
+
     /// The zones with pending updates.
     pub fn pending_zones(&self) -> impl Iterator<Item = &str> {
         self.dns.queues().keys().map(String::as_str)
