@@ -239,6 +239,11 @@ impl AuditedCall {
         });
     }
 
+    /// Sets the subject that is recorded with the result.
+    pub(crate) fn set_subject(&mut self, subject: &str) {
+        self.record.subject = truncate(subject);
+    }
+
     /// Sets the hosts that are recorded with the result.
     pub(crate) fn set_previous_hosts<'h>(&mut self, hosts: impl Iterator<Item = &'h Host>) {
         if !self.replica.lock().machine.records_previous_hosts() {

@@ -15,8 +15,8 @@ use super::audit::{address, flagged, reconfigure_subject, summarize};
 use super::scan::Filter;
 use super::watches::Watch;
 use super::{
-    AdminService, host_changes, hosts, leases, lookups, pools, registrations, require_reader,
-    reservations, samples, view,
+    AdminService, audit_changes, host_changes, hosts, leases, lookups, pools, registrations,
+    require_reader, reservations, samples, view,
 };
 use crate::service::audit::{authorize, by};
 
@@ -160,8 +160,16 @@ impl Admin for AdminService {
                 .map(Response::new);
         }
 
-        let call = self.audited(&request, &[Role::Admin], &request.get_ref().note)?;
-        call.end(self.apply(request.into_inner(), &call.caller).await)
+        let note = request.get_ref().note.clone();
+        let mut call = self.audited(&request, &[Role::Admin], &note)?;
+        let before = self.replica.lock().machine.active_network();
+
+        let result = self.apply(request.into_inner(), &call.caller).await;
+        if let Ok(answer) = &result {
+            let subject = audit_changes::of_network(&self.replica, before.as_ref(), answer, &note);
+            call.set_subject(&subject);
+        }
+        call.end(result)
     }
 
     async fn declare_frontend_down(

@@ -12,6 +12,8 @@ use leasehold_store_core::machine::{Command, HOSTS_PER_COMMAND, Outcome};
 use tokio::sync::MutexGuard;
 use tonic::Status;
 
+use super::audit::summarize;
+use super::audit_changes::{self, HostVersions};
 use super::host_refusals::{self, Refusals, stored};
 use super::limits::check_size;
 use super::port_hosts;
@@ -127,6 +129,27 @@ fn previous_hosts(
         .into_iter();
     previous.retain(|(_, old)| !matches!(checked.next(), Some(Ok(new)) if new == **old));
     previous
+}
+
+/// The hosts that a command has just added, changed or removed. All lists are in the order of `names`.
+fn changed_hosts<'n>(
+    replica: &SharedReplica,
+    names: &'n [String],
+    before: &[Option<Arc<Host>>],
+    results: &[v1::HostResult],
+) -> Vec<HostVersions<'n>> {
+    let machine = &replica.lock().machine;
+    let mut changed = Vec::new();
+    for ((name, old), result) in names.iter().zip(before).zip(results) {
+        if !matches!(result.change(), HostChange::Refused | HostChange::Unchanged) {
+            changed.push(HostVersions {
+                name,
+                old: old.clone(),
+                new: machine.host_named(name).cloned(),
+            });
+        }
+    }
+    changed
 }
 
 impl AdminService {
@@ -250,7 +273,12 @@ impl AdminService {
             other => return Err(errors::unexpected(&other)),
         };
         *is_outcome_unknown = false;
+        let changes = changed_hosts(&self.replica, names, &before, &results);
         drop(is_outcome_unknown);
+
+        if !changes.is_empty() {
+            call.set_subject(&summarize(&changes, audit_changes::of_host));
+        }
 
         previous.retain(|(at, _)| results[*at].change() != HostChange::Refused);
         call.set_previous_hosts(previous.iter().map(|(_, host)| &**host));
@@ -263,14 +291,8 @@ impl AdminService {
             .is_some()
             || replica.machine.unconfirmed().1 > 0;
         let mut waiting = BTreeSet::new();
-        let mut changed = Vec::new();
         for ((name, old), result) in names.iter().zip(&before).zip(&results) {
-            match result.change() {
-                HostChange::Refused => continue,
-                HostChange::Unchanged => {}
-                _ => changed.push(name.as_str()),
-            }
-            if has_waits {
+            if has_waits && result.change() != HostChange::Refused {
                 let fixed = old
                     .iter()
                     .chain(replica.machine.host_named(name))
@@ -283,6 +305,7 @@ impl AdminService {
             }
         }
 
+        let changed = Vec::from_iter(changes.iter().map(|host| host.name));
         // Full requests are part of a large import. Only log them, so that they do not flood the event log.
         if names.len() == HOSTS_PER_COMMAND {
             tracing::info!(

@@ -5,6 +5,7 @@
 
 mod actions;
 mod audit;
+mod audit_changes;
 mod backup;
 mod calls;
 mod errors;

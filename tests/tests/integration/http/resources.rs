@@ -25,6 +25,7 @@ fn hosts_and_leases() {
     leases_are_listed_and_exported(&site, &api);
     a_lease_becomes_a_reservation(&site, &api);
     leases_are_ended(&site, &api);
+    the_audit_log_says_what_changed(&api);
 }
 
 /// One field of every item of a list, with each page from a different node.
@@ -210,6 +211,14 @@ fn files_are_previewed_imported_and_exported(site: &Site, api: &Client) {
             "{export}"
         );
     }
+
+    let exported = |query: &str| {
+        let file = api.get(&format!("/v1/hosts.csv?{query}")).text();
+        let rows = file.lines().skip(1);
+        Vec::from_iter(rows.map(|row| row.split(',').next().unwrap().to_owned()))
+    };
+    assert_eq!(exported("address=2001:db8:1::/64"), ["printer"]);
+    assert_eq!(exported("source=file"), ["z1", "z2", "z3"]);
 }
 
 fn leases_are_listed_and_exported(site: &Site, api: &Client) {
@@ -246,10 +255,14 @@ fn a_lease_becomes_a_reservation(site: &Site, api: &Client) {
     let [address, prefix] = lease(site, api, 1);
     let thief =
         json!({ "duid": "000977", "addresses": [api.get(&address).expect(200)["address"]] });
-    assert_eq!(
-        api.put("/v1/hosts/thief", &thief).expect(409)["code"],
-        "lease_loss"
+    let refusal = api.put("/v1/hosts/thief", &thief).expect(409);
+    let names_parameter = |key: &str| refusal[key].to_string().contains("allow_lease_loss");
+    assert_eq!(refusal["code"], "lease_loss");
+    assert!(
+        names_parameter("hint") && !names_parameter("detail"),
+        "{refusal}"
     );
+
     reserve(&address, "?name=printer").expect(409);
     reserve(&address, "?duid=000977").expect(409);
     assert_eq!(reserve(&address, "").expect(200)["changed"], true);
@@ -265,6 +278,23 @@ fn a_lease_becomes_a_reservation(site: &Site, api: &Client) {
         Ok((api.get(&address).expect(200)["host"] == both["host"]["name"]).then_some(()))
     };
     wait_until("the fixed lease", TIMEOUT, is_fixed).unwrap();
+
+    // The reservation names the client's DUID.
+    assert_eq!(
+        column(site, api, "/v1/hosts?mac=02:00:00:00:00:01", "name"),
+        [both["host"]["name"].as_str().unwrap()]
+    );
+
+    let status = api.get("/v1/status").expect(200);
+    let counts = status["leases"].as_array().unwrap();
+    let in_pools = counts
+        .iter()
+        .find(|count| count["state"] == "active")
+        .unwrap();
+    assert_eq!(
+        in_pools["count"].as_u64().unwrap() + status["fixed_leases"].as_u64().unwrap(),
+        api.get("/v1/leases?state=active&count=true").expect(200)["total"]
+    );
 
     // The client keeps the settings of the reservation that it already matches.
     let [address, _] = lease(site, api, 2);
@@ -294,7 +324,11 @@ fn leases_are_ended(site: &Site, api: &Client) {
         (&ended["in_quarantine"], &ended["quarantine_until"]),
         (&json!(true), &Value::Null)
     );
-    assert!(act(&address, "unquarantine").expect(200)["quarantine_until"].is_string());
+    assert_eq!(ended["awaits_expiry"], false);
+
+    let lifted = act(&address, "unquarantine").expect(200);
+    assert!(lifted["quarantine_until"].is_string());
+    assert_eq!(lifted["awaits_expiry"], true);
     act(&address, "reservation").expect(409);
     assert_eq!(
         act(&prefix, "free").expect(409)["code"],
@@ -304,4 +338,41 @@ fn leases_are_ended(site: &Site, api: &Client) {
         act(&prefix, "free?confirm=true").expect(200)["state"],
         "active"
     );
+}
+
+fn the_audit_log_says_what_changed(api: &Client) {
+    let subject = || {
+        let mut page = api.get("/v1/audit?last=1").expect(200);
+        page["items"][0]["record"]["subject"].take()
+    };
+
+    let mut host = json!({ "duid": "000988", "addresses": ["2001:db8:1::88"] });
+    api.put("/v1/hosts/till", &host).expect(200);
+    assert_eq!(subject(), "till added (2001:db8:1::88)");
+
+    host["hostname"] = "till".into();
+    api.put("/v1/hosts/till", &host).expect(200);
+    assert_eq!(subject(), "till changed (hostname)");
+
+    api.delete("/v1/hosts/till").expect(200);
+    assert_eq!(subject(), "till removed");
+
+    let link = json!({ "prefixes": ["2001:db8:88::/64"] });
+    let change = api.put("/v1/links/lab?note=trial", &link).expect(200);
+    let version = &change["version"];
+    assert_eq!(
+        subject(),
+        format!("version {version}: link lab added (trial)")
+    );
+
+    let source = api.get("/v1/network/source?raw=true").text();
+    let path = format!("/v1/network?expected_version={version}");
+    api.send(
+        "PUT",
+        &path,
+        "application/toml",
+        format!("# Ours\n{source}"),
+    )
+    .expect(200);
+    assert_eq!(subject(), "comments or layout changed");
 }

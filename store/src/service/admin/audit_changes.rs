@@ -1,0 +1,144 @@
+//! Says what a request has changed in the hosts or the network, for the subject of its audit record.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use leasehold_model::host::Host;
+use leasehold_proto::v1;
+use leasehold_store_core::machine::ActiveNetwork;
+
+use super::audit::{flagged, summarize};
+use crate::replica::SharedReplica;
+
+/// A host before and after a change.
+pub(super) struct HostVersions<'a> {
+    pub(super) name: &'a str,
+    pub(super) old: Option<Arc<Host>>,
+    pub(super) new: Option<Arc<Host>>,
+}
+
+pub(super) fn of_host(HostVersions { name, old, new }: &HostVersions<'_>) -> String {
+    let (verb, details) = match (old, new) {
+        (Some(old), Some(new)) => (
+            "changed",
+            changed_settings(&v1::Host::from(&**old), &v1::Host::from(&**new)).join(", "),
+        ),
+        (None, Some(new)) => ("added", summarize(&new.fixed, ToString::to_string)),
+        (_, None) => ("removed", String::new()),
+    };
+    flagged(&format!("{name} {verb}"), !details.is_empty(), &details)
+}
+
+fn changed_settings(old: &v1::Host, new: &v1::Host) -> Vec<&'static str> {
+    macro_rules! differs {
+        ($($field:ident),+) => { $(old.$field != new.$field)||+ };
+    }
+
+    let settings = [
+        ("MAC address", differs!(link_layer, other_link_layers)),
+        ("DUID", differs!(duid)),
+        ("IAID", differs!(iaid)),
+        (
+            "line",
+            differs!(interface_id, remote_id, subscriber_id, relay, identify_by),
+        ),
+        ("addresses or prefixes", differs!(fixed, suffixes)),
+        ("link", differs!(link)),
+        ("hostname", differs!(hostname)),
+        (
+            "lifetimes",
+            differs!(preferred_lifetime_secs, valid_lifetime_secs),
+        ),
+        ("classes", differs!(classes)),
+        ("options", differs!(options)),
+        ("description", differs!(description)),
+        ("inventory", differs!(inventory)),
+    ];
+    let changed = settings.into_iter().filter(|(_, differs)| *differs);
+    changed.map(|(label, _)| label).collect()
+}
+
+/// `before` was active when the request arrived.
+pub(super) fn of_network(
+    replica: &SharedReplica,
+    before: Option<&ActiveNetwork>,
+    answer: &v1::ApplyNetworkAnswer,
+    note: &str,
+) -> String {
+    let subject = match (answer.unchanged, answer.source_changed) {
+        (true, true) => "comments or layout changed".to_owned(),
+        (true, false) => "no change".to_owned(),
+        (false, _) => of_version(replica, before, answer.version),
+    };
+    flagged(&subject, !subject.contains(note), note)
+}
+
+fn of_version(replica: &SharedReplica, before: Option<&ActiveNetwork>, version: u64) -> String {
+    let after = {
+        let machine = &replica.lock().machine;
+        let seen = before.map_or(0, ActiveNetwork::version);
+        let since = machine
+            .versions()
+            .map(|(number, _)| number)
+            .filter(|number| *number > seen);
+
+        // What a concurrent request has changed must not be attributed to this one.
+        machine.active_network().filter(|_| since.eq([version]))
+    };
+
+    let Some(after) = after else {
+        return format!("version {version}");
+    };
+    let before = before.map(ActiveNetwork::to_written).unwrap_or_default();
+    let changes = network_changes(before, after.to_written());
+    format!("version {version}: {}", summarize(&changes, String::clone))
+}
+
+fn network_changes(mut old: v1::Network, mut new: v1::Network) -> Vec<String> {
+    let mut changes = Vec::new();
+    macro_rules! compare {
+        ($($kind:literal: $list:ident),+) => {
+            $(changes.extend(take_changes($kind, &mut old.$list, &mut new.$list, |item| &item.name));)+
+        };
+    }
+    compare!("link": links, "pool": pools, "host": hosts, "class": classes, "zone": zones, "relationship": relationships);
+
+    if old.options.take() != new.options.take() {
+        changes.push("options changed".to_owned());
+    }
+    old.version = new.version;
+    if old != new {
+        changes.push("general settings changed".to_owned());
+    }
+    if changes.is_empty() {
+        changes.push("order changed".to_owned());
+    }
+    changes
+}
+
+/// Describes the differences between two lists, and empties them.
+fn take_changes<T: PartialEq>(
+    kind: &str,
+    old: &mut Vec<T>,
+    new: &mut Vec<T>,
+    name: fn(&T) -> &String,
+) -> Vec<String> {
+    let mut unmatched = BTreeMap::from_iter(old.drain(..).map(|item| (name(&item).clone(), item)));
+
+    let mut changes = Vec::new();
+    for item in new.drain(..) {
+        let name = name(&item);
+        match unmatched.remove(name) {
+            Some(old) if old == item => {}
+            Some(_) => changes.push(format!("{kind} {name} changed")),
+            None => changes.push(format!("{kind} {name} added")),
+        }
+    }
+
+    changes.extend(
+        unmatched
+            .keys()
+            .map(|name| format!("{kind} {name} removed")),
+    );
+    changes
+}
