@@ -1,10 +1,10 @@
-import { useState } from "react";
 import { getAll, send, useLoad } from "./api";
 import { Button } from "./components/Action";
 import { save } from "./components/files";
 import { Problem } from "./components/Problem";
 import { Table } from "./components/Table";
 import { dateTime, plural } from "./format";
+import { useRemembered } from "./remembered";
 
 type AuditRecord = Record<
   "time" | "call" | "subject" | "role" | "name" | "certificate" | "token" | "from" | "result" | "reason",
@@ -14,8 +14,23 @@ type AuditRecord = Record<
 const RECORDS_AT_FIRST = 1000;
 const TONES: Record<string, string> = { done: "good", refused: "warn", denied: "bad" };
 
+/** The calls whose names say too little. */
+const REQUESTS: Record<string, string> = {
+  "Admin/PutHosts": "Save hosts",
+  "Admin/FindHoldings": "Search history",
+  "Admin/ListChanges": "Read history",
+  "Admin/RepeatNames": "Repeat DNS updates",
+  "Admin/UnquarantineLease": "End quarantine",
+};
+
+/** Turns `Admin/DrainFrontend` into "Drain frontend". */
+const requestOf = (call: string) =>
+  REQUESTS[call] ?? call.replace(/.*\//, "").replace(/\B[A-Z]/g, (initial) => ` ${initial.toLowerCase()}`);
+
 const textOf = ({ time, name, role, call, subject, result, reason, from, token, certificate }: AuditRecord) =>
-  [dateTime(time), name, role, call, subject, result || "unknown", reason, from, token, certificate].join(" ");
+  [dateTime(time), name, role, requestOf(call), subject, result || "unknown", reason, from, token, certificate].join(
+    " ",
+  );
 
 /** Saves the hosts that a request changed or removed, in a file that can be imported. */
 async function savePreviousHosts(number: number) {
@@ -41,7 +56,7 @@ const cells = ({
 }: AuditRecord) => [
   <time key="time">{dateTime(time)}</time>,
   name && `${name} (${role})`,
-  call.split("/").at(-1),
+  requestOf(call),
   <div key="subject" className="wraps">
     {subject}
   </div>,
@@ -62,8 +77,8 @@ const cells = ({
 ];
 
 export function Audit() {
-  const [last, setLast] = useState(RECORDS_AT_FIRST);
-  const [filter, setFilter] = useState("");
+  const [last, setLast] = useRemembered("last", RECORDS_AT_FIRST);
+  const [filter, setFilter] = useRemembered("filter", "");
   // Not polled, because each read makes the leader commit an entry.
   const { data, error, refetch } = useLoad(
     (signal) => getAll<{ number: number; record: AuditRecord }>("audit", { last }, signal),

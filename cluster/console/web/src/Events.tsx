@@ -1,11 +1,11 @@
-import { useState } from "react";
 import { type ClusterEvent, useCluster } from "./cluster";
 import { dateTime } from "./format";
+import { useRemembered } from "./remembered";
 
 export function Events() {
   const { events } = useCluster();
-  const [filter, setFilter] = useState("");
-  const [onlyAlarms, setOnlyAlarms] = useState(false);
+  const [filter, setFilter] = useRemembered("filter", "");
+  const [onlyAlarms, setOnlyAlarms] = useRemembered("alarms", false);
   const matches = ({ subject, label, reason, alarm }: ClusterEvent) =>
     (alarm || !onlyAlarms) && `${subject} ${label} ${reason}`.toLowerCase().includes(filter.trim().toLowerCase());
   return (

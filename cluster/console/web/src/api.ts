@@ -47,8 +47,14 @@ export class ApiError extends Error {
   }
 }
 
+/** No response arrived. */
+class Unreachable extends Error {}
+
 export const problemOf = (error: unknown) => (error instanceof ApiError ? error.problem : undefined);
 export const isUnavailable = (error: unknown) => [503, 504].includes(problemOf(error)?.status ?? 0);
+/** A load balancer responds with 502 while its node is down. */
+const isTemporary = (error: unknown) =>
+  error instanceof Unreachable || isUnavailable(error) || problemOf(error)?.status === 502;
 export const messageOf = (error: unknown) => (error instanceof Error ? error.message : String(error));
 
 /** Parameters that are empty, false or 0 are omitted. */
@@ -74,7 +80,7 @@ export function parse(json: string) {
 }
 
 export async function send(method: string, path: string, { query, body, headers, signal, asAnyone }: Options = {}) {
-  const unreachable = new Error(
+  const unreachable = new Unreachable(
     isLocal
       ? "cannot reach `leasehold console`. If it has exited, restart it and open the new link."
       : `cannot reach ${location.host}. If that store node is down, open the console on another one.`,
@@ -140,8 +146,8 @@ export const ifUnchanged = (etag?: string | null): Record<string, string> =>
   etag ? { "If-Match": etag } : { "If-None-Match": "*" };
 
 /**
- * Runs `load` when `inputs` change, every `intervalMs`, and again while the store is unavailable. On error, keeps the
- * last result for the same inputs.
+ * Runs `load` when `inputs` change, every `intervalMs`, and again while the node or the store is unavailable. On
+ * error, keeps the last result for the same inputs.
  */
 export function useLoad<T>(load: (signal: AbortSignal) => Promise<T>, inputs: unknown, intervalMs?: number) {
   const key = JSON.stringify([inputs]);
@@ -160,7 +166,7 @@ export function useLoad<T>(load: (signal: AbortSignal) => Promise<T>, inputs: un
     };
     start(abort.signal).then(
       (data) => done({ data }),
-      (error) => done({ error: messageOf(error) }, problemOf(error)?.status === 503 ? RETRY_MS : intervalMs),
+      (error) => done({ error: messageOf(error) }, isTemporary(error) ? RETRY_MS : intervalMs),
     );
     return () => {
       abort.abort();

@@ -126,6 +126,11 @@ export interface ConfiguredPool {
   addresses?: string;
   prefixes?: string;
   delegated_length?: number;
+  preferred_lifetime?: string;
+  valid_lifetime?: string;
+  /** A duration, or a fraction of the preferred lifetime. */
+  t1?: string | number;
+  t2?: string | number;
   options?: Record<string, unknown>;
 }
 

@@ -60,13 +60,16 @@ test("the client page shows leases, history and a live trace, and offers lease a
   await page.getByRole("button", { name: `Quarantine: ${address}` }).click();
   await page.getByLabel("Duration").fill("a while");
   await page.keyboard.press("Enter");
-  await expect(page.getByRole("dialog").getByRole("alert")).toBeVisible();
+  await expect(page.getByRole("dialog").getByRole("alert")).toContainText(/^Duration: /);
   await page.getByLabel("Duration").fill("ever");
   await page.keyboard.press("Enter");
   await expect(lease).toContainText("Quarantineindefinite");
   await runAction(page, "End quarantine", address);
-  await expect(lease).not.toContainText("Quarantineindefinite");
+  await expect(lease.locator(".tag")).toHaveText("ended");
+  await expect(lease).toContainText("Reusablein ");
   await runAction(page, "End lease", prefix);
+  await expect(page.getByRole("region", { name: `Lease ${prefix}` }).locator(".tag")).toHaveText("ended");
+  await screenshot(page, "client");
   expect((await site.admin("lease", prefix)).state).not.toBe("active");
 });
 

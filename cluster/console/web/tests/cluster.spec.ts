@@ -146,3 +146,22 @@ test("states are shown as unknown until quorum is restored, and login still work
   await expect(page.getByRole("alert")).toHaveCount(0);
   await expect(stateOf(page, "fe-a")).toHaveText("up");
 });
+
+test("while the serving node is down, links are unknown, and lists load once it is back", async ({ page, site }) => {
+  const { leader } = await site.admin("status");
+  const node = STORES.find((node) => node !== leader) as string;
+  await page.goto(site.origin(node));
+  await logIn(page, await site.token("night-shift", "viewer"));
+  const state = page.getByRole("row", { name: /^access/ }).locator(".tag");
+  await expect(state).toHaveText("up");
+
+  await site.kill(node);
+  await expect(state).toHaveText("unknown");
+  await screenshot(page, "node-down");
+  await go(page, "Leases");
+  await expect(page.getByRole("alert")).toHaveCount(2);
+
+  await site.ensureHealthy();
+  await expect(page.getByRole("table")).toContainText("2001:db8:1::");
+  await expect(page.getByRole("alert")).toHaveCount(0);
+});

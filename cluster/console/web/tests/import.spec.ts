@@ -1,6 +1,6 @@
 // Imports of host reservations while other users and clients are active.
 import { expect } from "@playwright/test";
-import { download, expectUsable, go, press, runAction, test, upload } from "./fixtures";
+import { download, expectUsable, go, press, runAction, screenshot, test, upload } from "./fixtures";
 
 // Taking a lease would disturb the clients of other tests.
 test.use({ cluster: "import" });
@@ -56,7 +56,14 @@ test("an import shows a new preview if another user has changed what it previewe
 
   // The audit log has what the import overwrote.
   await go(page, "Audit");
-  const saved = await download(page, "Save previous hosts: same, fresh, blocked");
+  const changes = [
+    "same changed (description)",
+    "fresh changed (MAC address, addresses or prefixes, description)",
+    "blocked added (2001:db8:1::33)",
+  ].join(", ");
+  await expect(page.getByRole("row", { name: changes })).toContainText("Save hosts");
+  await screenshot(page, "audit-hosts");
+  const saved = await download(page, `Save previous hosts: ${changes}`);
   await go(page, "Hosts");
   await upload(page, "Import CSV", "saved.json", Buffer.from(saved));
   await expect(dialog).toContainText("0 to add, 2 to change");

@@ -12,7 +12,7 @@ import {
   test,
   upload,
 } from "./fixtures";
-import { bind, duidOf, subscriber } from "./subscriber";
+import { bind, duidOf, solicit, subscriber } from "./subscriber";
 
 test.use({ store: "store-2" });
 test.beforeEach(async ({ page, site }) => {
@@ -34,6 +34,10 @@ test("a link's leases can be browsed, filtered and exported, and one click reser
   await screenshot(page, "leases");
   await press(page, "Next");
   await expect(shown).toHaveText(all.slice(25, 50));
+  await page.locator("td:nth-child(3) a").first().click();
+  await expect(page.getByRole("heading", { name: /^Client/ })).toBeVisible();
+  await page.goBack();
+  await expect(shown).toHaveText(all.slice(25, 50));
   await press(page, "Previous");
   await expect(shown).toHaveText(all.slice(0, 25));
   expect((await download(page, "Export CSV")).match(/^2001[^,]*/gm)?.sort()).toEqual(all.sort());
@@ -48,6 +52,29 @@ test("a link's leases can be browsed, filtered and exported, and one click reser
   await expect(page.getByRole("row", { name: /^router-23/ })).toContainText(address);
   expect(await site.admin("lease", address)).toMatchObject({ duid: duidOf(client), state: "active" });
   expect((await site.admin("audit", "--filter", "call~PutHosts")).at(-1).record.name).toBe("bob");
+});
+
+test("a reserved lease is counted once, and its host is found and exported by MAC address", async ({ page, site }) => {
+  const client = subscriber(25);
+  const [address] = await bind(site, client);
+  await site.admin("lease", "reserve", address);
+  await site.admin("hosts", "add", "other", "--mac", "52:54:00:00:00:09", "--address", "2001:db8:1::29");
+  await expect(async () => {
+    await solicit(site, client);
+    expect(await site.admin("lease", address)).toMatchObject({ fixed: true });
+  }).toPass({ intervals: [200] });
+
+  await go(page, "Overview");
+  await expect(async () => {
+    const { length } = await site.admin("leases", "--state", "active");
+    await expect(page.locator(".figures dd").first()).toHaveText(`${length}`, { timeout: 2000 });
+  }).toPass({ timeout: 15_000 });
+
+  await go(page, "Hosts");
+  await fill(page, { "For MAC address": client.mac });
+  await press(page, "Show hosts");
+  await expect(page.locator("td:first-child")).toHaveText(["router-25"]);
+  expect((await download(page, "Export CSV")).match(/^[^,\n]+/gm)).toEqual(["name", "router-25"]);
 });
 
 test("hosts can be added, edited and removed, without silently taking a lease or losing an update", async ({
@@ -67,6 +94,7 @@ test("hosts can be added, edited and removed, without silently taking a lease or
   });
   await press(page, "Add");
   await expect(alert).toContainText(taken);
+  await expect(alert).not.toContainText("allow_lease_loss");
   await expectUsable(page);
   await page.getByLabel("Allow clients to lose their leases").check();
   await press(page, "Add");
@@ -130,8 +158,11 @@ test("a CSV file is previewed before it is imported", async ({ page, site }) => 
   expect(JSON.stringify(await site.admin("hosts"))).not.toContain("camera");
   await screenshot(page, "import");
   await press(page, "Import");
-  await expect(dialog.getByRole("alert")).toContainText("Imported 2 rows and rejected 1. Line 4");
-  await page.keyboard.press("Escape");
+  await expect(dialog.getByRole("alert")).toContainText("Imported 2 rows and rejected 1.");
+  await expect(dialog.getByRole("row").nth(1)).toContainText("4lift");
+  await expect(dialog.getByRole("button")).toHaveText(["Close"]);
+  await screenshot(page, "import-result");
+  await press(page, "Close");
   await expect(page.getByRole("row", { name: /^camera/ })).toContainText("2001:db8:1::23");
   expect(await download(page, "Export CSV")).toMatch(/door,.*2001:db8:1::22/);
 });

@@ -189,7 +189,21 @@ test("a link's page shows its leases, hosts and options, and edits end in a revi
   await go(page, "vlan11");
   await expect(page.getByRole("row", { name: /^dns_servers/ })).toContainText("2001:db8::54, 2001:db8::55this link");
   await expect(page.getByText(/of 512$/)).toBeVisible();
+  const lifetimes = page.getByRole("region", { name: "Table of lifetimes" }).getByRole("cell");
+  await expect(lifetimes).toHaveText(["vlan11-addresses", "3h", "6h", "40%", "80%"]);
   await screenshot(page, "link", true);
+
+  await go(page, "Audit");
+  await expect(page.getByRole("row").nth(1)).toContainText(/Apply networkversion \d+: link vlan11 changed/);
+});
+
+test("the last page of a list is never empty", async ({ page, site }) => {
+  await site.run(...site.load("2001:db8:a:12::1"), "--clients", "1", "--seed", "3");
+  await expect.poll(() => site.admin("leases", "--link", "vlan12")).toHaveLength(25);
+  await go(page, "Links");
+  await go(page, "vlan12");
+  await expect(page.getByText("25 leases")).toBeVisible();
+  await expect(page.getByRole("button", { name: "Next" })).toHaveCount(0);
 });
 
 test("the lease list has a total, and the charts show what happened before the console was opened", async ({

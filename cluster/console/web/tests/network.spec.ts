@@ -136,3 +136,31 @@ test("the link form produces a reviewed change that keeps comments and included 
     .poll(async () => JSON.stringify(await site.admin("network", "show", "--source")))
     .toMatch(/# Site A.*branch.*until June 2030/);
 });
+
+test("a comment that was changed elsewhere appears on return, or as a conflict with an edit", async ({
+  page,
+  site,
+}) => {
+  const comment = (text: string) => site.apply(site.write("commented.toml", `# ${text}\n${NETWORK}`));
+  await go(page, "Pools");
+  await comment("first");
+  await go(page, "Network");
+  await expect(editor(page)).toContainText("# first");
+
+  await type(page, NETWORK.replace("::53", "::55"));
+  await comment("second");
+  await page.evaluate(() => dispatchEvent(new Event("focus")));
+  await expect(page.getByText("applied a change while you were editing")).toBeVisible();
+  await expect(editor(page)).toContainText("::55");
+});
+
+test("a link that is added to a file with only `frontends` names no relationship", async ({ page, site }) => {
+  const short = NETWORK.replace(/\[\[relationship\]\][^#]*(?=\[names\])/, "");
+  await site.apply(site.write("short.toml", `frontends = ["fe-a", "fe-b"]\n${short}`));
+  await expect(editor(page)).toContainText("frontends");
+  await press(page, "Add link");
+  await fill(page, { Name: "branch", "On-link prefixes": "2001:db8:4::/64", "Address pool": "2001:db8:4::/64" });
+  await page.keyboard.press("Enter");
+  await expect(page.getByRole("region", { name: "Changes" })).toContainText("branch-addresses");
+  expect(await download(page, "Save to file")).not.toContain("relationship");
+});

@@ -26,7 +26,7 @@ test("a user signs in with OpenID Connect, and the audit log names them", async 
   await runAction(page, "Undrain", "fe-b");
 
   await go(page, "Audit");
-  await expect(page.getByRole("row").nth(1)).toContainText("Ada@example.net (admin)DrainFrontendfe-b");
+  await expect(page.getByRole("row").nth(1)).toContainText("Ada@example.net (admin)Drain frontendfe-b");
   await screenshot(page, "audit");
   await page.getByLabel("Filter").fill("ada@");
   await expect(page.getByRole("row")).toHaveCount(3);

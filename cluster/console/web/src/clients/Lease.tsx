@@ -1,10 +1,12 @@
 import { call, type Query } from "../api";
 import { ActionButton, Button, useActions } from "../components/Action";
+import { Field } from "../components/Form";
 import { Facts } from "../components/Table";
 import { duration, msUntil } from "../format";
 import { configuredName } from "../pools/usage";
 import { href } from "../route";
 import { usePermissions } from "../session";
+import { isQuarantined, KINDS, LeaseState } from "./states";
 
 export interface ClientPath {
   relay: string | null;
@@ -20,7 +22,7 @@ export interface Lease extends ClientPath {
   state: string;
   link: string;
   pool: string | null;
-  ia: string;
+  ia: keyof typeof KINDS;
   iaid: number;
   client_last_contact: string | null;
   mac: string | null;
@@ -31,6 +33,7 @@ export interface Lease extends ClientPath {
   fixed: boolean;
   reserved_for: string | null;
   in_quarantine: boolean;
+  awaits_expiry: boolean;
   quarantine_until: string | null;
 }
 
@@ -55,11 +58,6 @@ const act = ({ address, duid }: Lease, action: string, query?: Query) =>
     query: { duid, ...query },
   });
 
-export function LeaseState({ lease: { state, in_quarantine } }: { lease: Lease }) {
-  const tone = state === "active" ? "good" : in_quarantine ? "warn" : "";
-  return <span className={`tag ${tone}`}>{in_quarantine ? "quarantined" : state}</span>;
-}
-
 /** Needs no confirmation, because the client keeps its lease. */
 export function ReserveButton({ lease, onDone }: { lease: Lease; onDone: () => void }) {
   const { report } = useActions();
@@ -73,8 +71,9 @@ export function ReserveButton({ lease, onDone }: { lease: Lease; onDone: () => v
 }
 
 export function LeaseCard({ lease, onChange }: { lease: Lease; onChange: () => void }) {
-  const { address, state, valid_until, in_quarantine, quarantine_until, client_last_contact } = lease;
+  const { address, state, valid_until, awaits_expiry, quarantine_until, client_last_contact } = lease;
   const validMs = valid_until === null ? null : msUntil(valid_until);
+  const wait = quarantine_until && duration(msUntil(quarantine_until));
   const actionProps = (action: string) => ({
     subject: address,
     run: (query: Query) => act(lease, action, query),
@@ -97,15 +96,16 @@ export function LeaseCard({ lease, onChange }: { lease: Lease; onChange: () => v
               : validMs > 0
                 ? `for ${duration(validMs)}`
                 : `until ${duration(validMs)} ago`),
-          Quarantine:
-            in_quarantine && (quarantine_until ? `ends in ${duration(msUntil(quarantine_until))}` : "indefinite"),
+          Quarantine: isQuarantined(lease) && (wait ? `ends in ${wait}` : "indefinite"),
+          Reusable: awaits_expiry && (wait ? `in ${wait}, when the client's lease expires` : "once an admin frees it"),
           "Last seen": client_last_contact && `${duration(msUntil(client_last_contact))} ago`,
           "Updated by": lease.frontend ?? "store",
           Link: <a href={href("link", lease.link)}>{lease.link}</a>,
           Pool: lease.pool && <a href={href("pools", configuredName(lease.pool))}>{lease.pool}</a>,
           "Host reservation": reservationOf(lease),
           "DNS name": lease.fqdn,
-          IA: `IA_${lease.ia.toUpperCase()} ${lease.iaid}`,
+          Kind: KINDS[lease.ia],
+          IAID: lease.iaid,
           "MAC address": lease.mac,
           "Source address": lease.peer_address,
           Relay: lease.relay,
@@ -122,7 +122,7 @@ export function LeaseCard({ lease, onChange }: { lease: Lease; onChange: () => v
               {...actionProps("end")}
             />
           )}
-          {in_quarantine ? (
+          {isQuarantined(lease) ? (
             <ActionButton
               verb="End quarantine"
               effect="The address or prefix becomes available once all earlier leases on it have expired."
@@ -134,9 +134,7 @@ export function LeaseCard({ lease, onChange }: { lease: Lease; onChange: () => v
               effect="Ends the lease and prevents the address or prefix from being assigned for the duration below."
               {...actionProps("quarantine")}
             >
-              <label>
-                Duration (such as 7d, or “ever” for no limit) <input name="for" placeholder="Pool default" />
-              </label>
+              <Field label="Duration" name="for" placeholder="Pool default, or e.g. 7d, or “ever” for no limit" />
             </ActionButton>
           )}
         </div>

@@ -8,9 +8,8 @@ import { usePage } from "../components/paging";
 import { Table } from "../components/Table";
 import { colons, count, dateTime, plural } from "../format";
 import { href } from "../route";
-import { type Lease, LeaseState, ReserveButton, reservationOf } from "./Lease";
-
-const STATES = ["active", "expired", "released", "abandoned", "reset", "pending_free", "free", "free_backup"];
+import { type Lease, ReserveButton, reservationOf } from "./Lease";
+import { KINDS, LeaseState, STATES } from "./states";
 
 /** `filters` is a query string. */
 export function Leases({ filters }: { filters: string }) {
@@ -31,8 +30,15 @@ export function Leases({ filters }: { filters: string }) {
       <form className="fields filters" onSubmit={filter}>
         <NameChoice label="Link" kind="link" chosen={query.link} />
         <NameChoice label="Pool" kind="pool" chosen={query.pool} />
-        <Choice label="State" name="state" none="All" options={STATES} chosen={query.state} />
-        <Choice label="Kind" name="kind" none="All" options={["na", "pd"]} chosen={query.kind} />
+        <Choice
+          label="State"
+          name="state"
+          none="All"
+          options={Object.keys(STATES)}
+          labels={STATES}
+          chosen={query.state}
+        />
+        <Choice label="Kind" name="kind" none="All" options={Object.keys(KINDS)} labels={KINDS} chosen={query.kind} />
         <Field label="MAC address" name="mac" defaultValue={query.mac} />
         <Field label="DUID" name="duid" defaultValue={query.duid} />
         <button type="submit" className="main">

@@ -10,6 +10,7 @@ import { href, leasesHref, useRoute } from "../route";
 import { find, findHolders, traceTarget } from "./find";
 import { HistoryCard } from "./History";
 import { matchText } from "./match";
+import { stateText } from "./states";
 import { Trace, type TraceTarget } from "./Trace";
 import { Unserved } from "./Unserved";
 
@@ -166,13 +167,13 @@ function Results({ text }: { text: string }) {
           <Table
             what="clients"
             head={["DUID", "Matched by", "Lease", "State", "Link", "DNS name"]}
-            rows={clients.map(({ duid, address, state, link, fqdn, ...match }) => [
+            rows={clients.map(({ duid, address, link, fqdn, ...match }) => [
               <a key="duid" href={href("client", duid)}>
                 <code>{colons(duid)}</code>
               </a>,
               matchText(match),
               <code key="lease">{address}</code>,
-              state,
+              stateText(match),
               link,
               fqdn,
             ])}

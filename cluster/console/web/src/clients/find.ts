@@ -4,14 +4,14 @@ import { get } from "../api";
 import type { Host } from "../hosts/form";
 import { type Assignment, fetchHistory, type History, type Period } from "./History";
 import type { Matched } from "./match";
+import type { Stateful } from "./states";
 import type { TraceTarget } from "./Trace";
 import type { UnservedClient } from "./Unserved";
 
-interface Match extends Matched {
+interface Match extends Matched, Stateful {
   duid: string;
   address: string;
   link: string;
-  state: string;
   fqdn?: string | null;
 }
 

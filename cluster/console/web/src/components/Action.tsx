@@ -4,7 +4,7 @@ import { messageOf, problemOf } from "../api";
 import { useCluster } from "../cluster";
 import { capitalize } from "../format";
 import { usePermissions } from "../session";
-import { type Values, valuesOf } from "./Form";
+import { type Values, valuesOf, withLabel } from "./Form";
 import { Message, Problem } from "./Problem";
 
 export interface Action {
@@ -13,8 +13,8 @@ export interface Action {
   effect: string;
   /** Further inputs. Their values are passed to `run`. */
   children?: ReactNode;
-  /** Returns null if the page shows the result itself. */
-  run: (values: Values) => Promise<{ warnings?: string[] } | null>;
+  /** Returns null if the page shows the result itself, and `details` if they need the dialog's space. */
+  run: (values: Values) => Promise<{ warnings?: string[]; details?: ReactNode } | null>;
   onDone?: () => void;
 }
 
@@ -101,21 +101,29 @@ export function AllowLeaseLoss({ onChange }: { onChange?: (isAllowed: boolean) =
 
 function ConfirmDialog({ action, onClose }: { action: Action; onClose: () => void }) {
   const { report } = useActions();
+  const { cluster } = useCluster().status;
   const dialog = useRef<HTMLDialogElement>(null);
-  const [failure, setFailure] = useState<unknown>();
+  const [failure, setFailure] = useState<{ message: string; code?: string }>();
+  const [details, setDetails] = useState<ReactNode>();
   const [isBusy, setBusy] = useState(false);
   useEffect(() => dialog.current?.showModal(), []);
   const send = async (event: SubmitEvent<HTMLFormElement>) => {
     event.preventDefault();
     if (isBusy) return;
+
+    const form = event.currentTarget;
     setBusy(true);
     try {
-      const result = await action.run(valuesOf(event.currentTarget));
-      if (result) report(`${action.verb}: ${action.subject}. Done.`, result.warnings);
+      const result = await action.run(valuesOf(form));
       action.onDone?.();
-      dialog.current?.close();
+      if (result?.details) {
+        setDetails(result.details);
+      } else {
+        if (result) report(`${action.verb}: ${action.subject}. Done.`, result.warnings);
+        dialog.current?.close();
+      }
     } catch (failure) {
-      setFailure(failure);
+      setFailure({ message: withLabel(messageOf(failure), form), code: problemOf(failure)?.code });
     }
     setBusy(false);
   };
@@ -130,20 +138,34 @@ function ConfirmDialog({ action, onClose }: { action: Action; onClose: () => voi
     >
       <form onSubmit={send}>
         <h2 id="question">{`${action.verb}: ${action.subject}`}</h2>
-        <p id="effect">
-          {action.effect} Cluster: <strong>{useCluster().status.cluster}</strong>.
-        </p>
-        {action.children}
-        <Problem>{failure ? messageOf(failure) : ""}</Problem>
-        {problemOf(failure)?.code === "lease_loss" && <AllowLeaseLoss />}
-        <div className="row end">
-          <button type="button" disabled={isBusy} onClick={() => dialog.current?.close()}>
-            Cancel
-          </button>
-          <button type="submit" className="main" aria-disabled={isBusy}>
-            {isBusy ? "Waiting for the store…" : action.verb}
-          </button>
-        </div>
+        {details ? (
+          <>
+            <div id="effect">{details}</div>
+            <div className="row end">
+              {/* biome-ignore lint/a11y/noAutofocus: the focused button has just been removed */}
+              <button type="button" className="main" autoFocus onClick={() => dialog.current?.close()}>
+                Close
+              </button>
+            </div>
+          </>
+        ) : (
+          <>
+            <p id="effect">
+              {action.effect} Cluster: <strong>{cluster}</strong>.
+            </p>
+            {action.children}
+            <Problem>{failure?.message}</Problem>
+            {failure?.code === "lease_loss" && <AllowLeaseLoss />}
+            <div className="row end">
+              <button type="button" disabled={isBusy} onClick={() => dialog.current?.close()}>
+                Cancel
+              </button>
+              <button type="submit" className="main" aria-disabled={isBusy}>
+                {isBusy ? "Waiting for the store…" : action.verb}
+              </button>
+            </div>
+          </>
+        )}
       </form>
     </dialog>
   );

@@ -16,16 +16,32 @@ export function Field({ label, ...input }: { label: string } & ComponentProps<"i
   );
 }
 
-/** `none` labels the empty value. */
-export function Choice(props: { label: string; name: string; none: string; options: string[]; chosen?: string }) {
-  const { label, name, none, options, chosen = "" } = props;
+/** In an error such as `valid_lifetime: …`, replaces the API's name of a field with its label in `form`. */
+export function withLabel(message: string, form: HTMLFormElement): string {
+  return message.replace(/^[\w.]+(?=: )/, (name) => {
+    const input = form.elements.namedItem(name);
+    return (input instanceof HTMLInputElement && input.labels?.[0]?.textContent.trim()) || name;
+  });
+}
+
+interface ChoiceProps {
+  label: string;
+  name: string;
+  /** Labels the empty value. */
+  none: string;
+  options: string[];
+  labels?: Record<string, string>;
+  chosen?: string;
+}
+
+export function Choice({ label, name, none, options, labels, chosen = "" }: ChoiceProps) {
   return (
     <label>
       {label}{" "}
       <select name={name} defaultValue={chosen}>
         {[...new Set(["", ...options, chosen])].map((option) => (
           <option key={option} value={option}>
-            {option || none}
+            {labels?.[option] ?? (option || none)}
           </option>
         ))}
       </select>

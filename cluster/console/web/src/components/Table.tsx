@@ -1,11 +1,12 @@
-import { type ReactNode, useState } from "react";
+import type { ReactNode } from "react";
 import { count } from "../format";
+import { useRemembered } from "../remembered";
 
 export const ROWS_SHOWN = 25;
 
 /** The first items of a list that may be long, and a button for more. */
 export function useShowMore<T>(items: T[], what: string, step: number): [T[], ReactNode] {
-  const [steps, setSteps] = useState(1);
+  const [steps, setSteps] = useRemembered(`more ${what}`, 1);
   const shown = step * steps;
   const more = items.length > shown && (
     <ShowMore what={what} total={items.length} onClick={() => setSteps(steps * 2)} />

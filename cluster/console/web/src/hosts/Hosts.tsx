@@ -24,6 +24,11 @@ const STATES = {
   in_use: { tone: "good", title: "The client has a lease of a reserved address or prefix." },
 };
 
+const SOURCES = { file: "Network file", store: "Added or imported", lookup: "Lookups" };
+
+/** Lookup answers are listed only on request, because they would bury the other hosts. */
+const withSource = (query: Query): Query => ({ source: "file,store", ...query });
+
 /** `filters` is a query string. */
 export function Hosts({ filters }: { filters: string }) {
   const { mayOperate } = usePermissions();
@@ -43,7 +48,7 @@ export function Hosts({ filters }: { filters: string }) {
         <div className="row">
           <AddHost link={query.link} onDone={reload} />
           {mayOperate && <ImportButton onDone={reload} />}
-          <ExportButton path="hosts.csv" />
+          <ExportButton path="hosts.csv" query={withSource(query)} />
         </div>
       </div>
       <form className="fields filters" onSubmit={filter}>
@@ -52,7 +57,8 @@ export function Hosts({ filters }: { filters: string }) {
           label="Source"
           name="source"
           none="All but lookups"
-          options={["file", "store", "lookup"]}
+          options={Object.keys(SOURCES)}
+          labels={SOURCES}
           chosen={query.source}
         />
         <Field label="For MAC address" name="mac" defaultValue={query.mac} />
@@ -70,9 +76,9 @@ export function AddHost({ link, onDone }: { link?: string; onDone: () => void })
   return usePermissions().mayOperate && <Button verb="Add host" work={() => ask(hostAction(onDone, { link }))} />;
 }
 
-/** `query` must not change. Lookup answers are listed only on request, because they would bury the other hosts. */
+/** `query` must not change. */
 export function HostList({ query, onChange }: { query: Query; onChange?: () => void }) {
-  const { items, error, refetch, buttons } = usePage<Host>("hosts", [{ source: "file,store", ...query }]);
+  const { items, error, refetch, buttons } = usePage<Host>("hosts", [withSource(query)]);
   const changed = () => {
     refetch();
     onChange?.();

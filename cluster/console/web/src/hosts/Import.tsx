@@ -31,8 +31,6 @@ interface Change {
 /** Replaces the preview with a current one. */
 type Refresh = (allowsLeaseLoss: boolean) => Promise<void>;
 
-const REFUSALS_SHOWN = 10;
-
 const shown = (value: unknown) =>
   (typeof value === "string" ? value : value === null ? "" : JSON.stringify(value)) || "none";
 
@@ -62,7 +60,10 @@ async function apply(body: ArrayBuffer, query: Values, refresh: Refresh | null) 
   try {
     return await call("POST", "hosts", { body, query });
   } catch (failure) {
-    if (problemOf(failure)?.code !== "precondition_failed") return explainRefusals(failure);
+    const { code, report } = problemOf(failure) ?? {};
+    if (report) return { details: <Result report={report as Report} /> };
+    if (code !== "precondition_failed") throw failure;
+
     await refresh?.(Boolean(query.allow_lease_loss));
     throw new Error(`${messageOf(failure)}. Check the new preview.`);
   }
@@ -87,12 +88,15 @@ function Plan({ body, first, ref }: { body: ArrayBuffer; first: Report; ref: Ref
   );
 }
 
-function explainRefusals(failure: unknown): never {
-  const report = problemOf(failure)?.report as Report | undefined;
-  if (!report) throw failure;
-  const reasons = report.refused.slice(0, REFUSALS_SHOWN).map(({ line, reason }) => `\nLine ${line}: ${reason}`);
-  throw new Error(
-    `imported ${plural(report.added + report.updated, "row")} and rejected ${count(report.refused_count)}.${reasons.join("")}`,
+/** What an import with rejected rows has done. */
+function Result({ report: { added, updated, refused_count, refused, warnings } }: { report: Report }) {
+  const rows = refused.map(({ line, name, reason }) => [line, name, <Message key="reason">{reason}</Message>]);
+  return (
+    <>
+      <Problem>{`imported ${plural(added + updated, "row")} and rejected ${count(refused_count)}.`}</Problem>
+      <Notes label="Warnings" lines={warnings} tone="warn" />
+      <Table what="rejected rows" head={["Line", "Name", "Reason"]} rows={rows} />
+    </>
   );
 }
 

@@ -10,6 +10,7 @@ import { PoolRow } from "../pools/Pools";
 import { usePools } from "../pools/usePools";
 import { href, leasesHref } from "../route";
 import { EditLink, linkPath, type WrittenLink } from "./forms";
+import { LifetimeTable } from "./lifetimes";
 import { optionRows } from "./options";
 import { LinkState, type LinkStatus, POLL_INTERVAL_MS, poolText } from "./state";
 
@@ -63,6 +64,12 @@ export function Link({ name }: { name: string }) {
                   </code>
                 </a>
               ))}
+              {configured.length > 0 && (
+                <>
+                  <h2>Lifetimes</h2>
+                  <LifetimeTable pools={configured} />
+                </>
+              )}
               <h2>Options</h2>
               {options.length > 0 ? (
                 <Table what="options" head={["Option", "Value", "Set for"]} rows={options} />

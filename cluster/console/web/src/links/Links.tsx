@@ -1,9 +1,10 @@
-import { useMemo, useState } from "react";
+import { useMemo } from "react";
 import { Problem } from "../components/Problem";
 import { type Order, ShowMore, Table } from "../components/Table";
 import { count, plural } from "../format";
 import { Health } from "../overview/Health";
 import { NEARLY_FULL } from "../pools/usage";
+import { useRemembered } from "../remembered";
 import { href } from "../route";
 import { AddLink } from "./forms";
 import { LinkState, poolText } from "./state";
@@ -30,8 +31,8 @@ const cells = ({ name, state, usage_percent, in_use, prefixes, configured }: Row
 ];
 
 export function Links() {
-  const [filter, setFilter] = useState("");
-  const [order, setOrder] = useState<Order>({ column: "Link", isDescending: false });
+  const [filter, setFilter] = useRemembered("filter", "");
+  const [order, setOrder] = useRemembered<Order>("order", { column: "Link", isDescending: false });
   const { links, matches, total, error, showMore } = useLinkList(filter, order);
   const rows = useMemo(() => links?.map(cells), [links]);
   const onSort = (column: string) =>

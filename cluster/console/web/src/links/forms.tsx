@@ -20,6 +20,9 @@ export interface WrittenLink {
 
 export const linkPath = (name: string) => `links/${encodeURIComponent(name)}`;
 
+/** The relationship that the key `frontends` stands for. It serves the links that name none. */
+const IMPLIED = "main";
+
 const EFFECT = "Shows the change in the network file. Nothing changes until you apply it.";
 
 /** Returns a function that previews a request, and opens the review of the edited file. */
@@ -118,6 +121,8 @@ export function AddLink() {
   const { network, status } = useCluster();
   if (!usePermissions().mayApply || status.network_version === 0) return null;
   const relationships = network.relationship?.map(({ name }) => name) ?? [];
+  // Naming the only relationship would tie the link to it, even after a change to `[auto]`.
+  const hasChoice = relationships.length > (network.auto ? 0 : 1);
   const run = (values: Values) => {
     const relationship = values.relationship || undefined;
     return withEdits({}, values, (link) => propose("PUT", values.name ?? "", { ...link, relationship }, ifUnchanged()));
@@ -126,13 +131,13 @@ export function AddLink() {
     <div className="fields">
       <Field label="Name" name="name" required />
       <LinkFields link={{}} isNew />
-      {relationships.length > 0 && (
+      {hasChoice && (
         <Choice
           label="Relationship"
           name="relationship"
           none="Default"
           options={relationships}
-          chosen={network.auto ? "" : relationships[0]}
+          chosen={network.auto || relationships.includes(IMPLIED) ? "" : relationships[0]}
         />
       )}
     </div>

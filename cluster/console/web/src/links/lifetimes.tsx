@@ -1,6 +1,7 @@
-// Edits a link's lifetimes.
+// Shows and edits a link's lifetimes.
 import type { ConfiguredPool } from "../cluster";
 import { Field, type Values } from "../components/Form";
+import { Table } from "../components/Table";
 
 export type Lifetimes = Record<string, string | number>;
 
@@ -10,7 +11,16 @@ const FIELDS = [
   { key: "valid", poolKey: "valid_lifetime", label: "Valid lifetime", example: "1d" },
   { key: "t1", poolKey: "t1", label: "Renew time (T1)", example: "6h or 0.5" },
   { key: "t2", poolKey: "t2", label: "Rebind time (T2)", example: "10h or 0.8" },
-];
+] as const;
+
+const fraction = new Intl.NumberFormat("en", { style: "percent", maximumFractionDigits: 1 });
+
+/** `pools` are those of the active network, which include what they inherit. */
+export function LifetimeTable({ pools }: { pools: ConfiguredPool[] }) {
+  const text = (value?: string | number) => (typeof value === "number" ? fraction.format(value) : value);
+  const rows = pools.map((pool) => [pool.name, ...FIELDS.map(({ poolKey }) => text(pool[poolKey]))]);
+  return <Table what="lifetimes" head={["Pool", "Preferred", "Valid", "Renew (T1)", "Rebind (T2)"]} rows={rows} />;
+}
 
 export function LifetimeFields({ lifetimes = {}, pools = [] }: { lifetimes?: Lifetimes; pools?: ConfiguredPool[] }) {
   return FIELDS.map(({ key, poolKey, label, example }) => (

@@ -1,4 +1,4 @@
-import type { ConfiguredPool } from "../cluster";
+import { type ConfiguredPool, useCluster } from "../cluster";
 import { words } from "../format";
 
 export interface LinkStatus {
@@ -27,5 +27,6 @@ export const poolText = ({ addresses, prefixes, delegated_length }: ConfiguredPo
   addresses ?? `${prefixes} as /${delegated_length}`;
 
 export function LinkState({ state }: { state: string }) {
-  return <span className={`tag ${TONES[state] ?? ""}`}>{words(state)}</span>;
+  const current = useCluster().problem ? "unknown" : state;
+  return <span className={`tag ${TONES[current] ?? ""}`}>{words(current)}</span>;
 }

@@ -5,6 +5,7 @@ import { getAll, useLoad } from "../api";
 import { type ConfiguredPool, type Network, useCluster } from "../cluster";
 import type { Order } from "../components/Table";
 import { naturally } from "../format";
+import { useRemembered } from "../remembered";
 import { useSettled } from "../typing";
 import { type LinkStatus, POLL_INTERVAL_MS, TONES } from "./state";
 
@@ -81,7 +82,7 @@ export function useLinkList(filter: string, order: Order) {
   const text = useSettled(filter.trim().toLowerCase());
   const all = useMemo(() => linksOf(network), [network]);
   const candidates = useMemo(() => sorted(matching(all, text), BY_NETWORK, order), [all, text, order]);
-  const [pages, setPages] = useState(1);
+  const [pages, setPages] = useRemembered("pages", 1);
   const isSmall = all.length <= SMALL_SITE_MAX;
   const shown = isSmall ? SMALL_SITE_MAX : pages * LINKS_SHOWN;
 

@@ -1,4 +1,4 @@
-import { useEffect, useEffectEvent, useState } from "react";
+import { useEffect, useState } from "react";
 import { getAll, messageOf, useLoad } from "../api";
 import { useCluster } from "../cluster";
 import { chooseFile, save } from "../components/files";
@@ -22,14 +22,25 @@ export function Network() {
   const [error, setError] = useState<string>();
   const [notice, setNotice] = useState("");
   const [chosen, choose] = useState<string>();
-  // A change to comments alone creates no version, so only a refused request reveals it.
-  const [refusedEtag, setRefusedEtag] = useState<string | null>();
   const file = draft?.files.find(({ name }) => name === chosen) ?? draft?.files[0];
   const fetchVersions = (signal: AbortSignal) => getAll<Version>("network/versions", {}, signal);
   const versions = useLoad(fetchVersions, [status.network_version, !problem]).data?.toReversed() ?? [];
   // `auto` also increments the active version, but its changes do not conflict with an edit.
   const newer = versions.find(({ version }) => draft && version > draft.base);
-  const isOutdated = !!newer || draft?.etag === refusedEtag;
+
+  // A change to comments alone creates no version, so the text is read again whenever the user returns to the page.
+  const { data: active, ...source } = useLoad(() => fetchDraft(), [draft?.etag, status.network_version, !problem]);
+  useEffect(() => {
+    addEventListener("focus", source.refetch);
+    return () => removeEventListener("focus", source.refetch);
+  }, [source.refetch]);
+
+  const isOutdated = !!active && active.etag !== draft?.etag;
+  useEffect(() => {
+    if (!isOutdated || isEdited(draft)) return;
+    setDraft((old) => (isEdited(old) ? old : active));
+    setNotice("");
+  }, [isOutdated, active, draft, setDraft]);
 
   const attempt = (work: () => Promise<void>) => {
     setError(undefined);
@@ -45,22 +56,12 @@ export function Network() {
           files: old.files.map((other) => (other.name === file?.name ? { ...other, text } : other)),
         },
     );
-  const load = (keepsEdit: boolean) =>
-    attempt(async () => {
-      const active = await fetchDraft();
-      setDraft((old) => (keepsEdit && isEdited(old) ? old : active));
-    });
+  const loadActive = () => attempt(async () => setDraft(await fetchDraft()));
   const keepDraft = () =>
     attempt(async () => {
       const { base, etag, unedited } = await fetchDraft();
       setDraft((old) => old && { ...old, base, etag, unedited });
     });
-  const refresh = useEffectEvent(() => load(true));
-  const isBehind = !draft || (isOutdated && !isEdited(draft));
-  // biome-ignore lint/correctness/useExhaustiveDependencies: retries when the store becomes reachable
-  useEffect(() => {
-    if (isBehind) refresh();
-  }, [isBehind, !problem]);
   const open = () =>
     attempt(async () => {
       const opened = await chooseFile();
@@ -97,13 +98,13 @@ export function Network() {
             >
               Save to file
             </button>
-            <button type="button" onClick={() => mayReplace(draft) && load(false)}>
+            <button type="button" onClick={() => mayReplace(draft) && loadActive()}>
               Load active version
             </button>
           </div>
         )}
       </div>
-      <Problem>{error}</Problem>
+      <Problem>{error ?? source.error}</Problem>
       <div role="status">
         {notice && !newer && !draft?.proposed && (
           <p className="note good">
@@ -144,7 +145,7 @@ export function Network() {
             <Review
               draft={draft}
               isProposed={draft.files === draft.proposed}
-              onOutdated={() => setRefusedEtag(draft.etag)}
+              onOutdated={source.refetch}
               onApplied={(applied, notice) => {
                 setDraft((draft) => draft && { ...draft, ...applied, generated: false, proposed: undefined });
                 setNotice(notice);

@@ -1,16 +1,18 @@
 import { useState } from "react";
+import { stateText } from "../clients/states";
 import { activeIn } from "../cluster";
 import { Problem } from "../components/Problem";
 import { Facts, ShowMore } from "../components/Table";
 import { count, duration, isTime, msUntil } from "../format";
+import { useRemembered } from "../remembered";
 import { href, leasesHref } from "../route";
 import { Ranges } from "./Ranges";
 import { inUse, type MergedPool, NEARLY_FULL, usage } from "./usage";
 import { usePoolList } from "./usePoolList";
 
 export function Pools({ opened }: { opened: string }) {
-  const [filter, setFilter] = useState(opened);
-  const [sortByUsage, setSortByUsage] = useState(false);
+  const [filter, setFilter] = useRemembered("filter", opened);
+  const [sortByUsage, setSortByUsage] = useRemembered("sort", false);
   const { pools, total, error, showMore } = usePoolList(filter, sortByUsage);
   return (
     <>
@@ -55,7 +57,7 @@ export function PoolRow({ pool }: { pool: MergedPool }) {
     retired: pool.retired,
     shrinking: pool.shrinking,
     "no new clients": pool.renew_only,
-    "on hold after a restore": pool.waits_after_restore,
+    "closed after a restore": pool.waits_after_restore,
     "nearly full in one relationship":
       share < NEARLY_FULL && !pool.retired && pool.parts.some((part) => usage(part) >= NEARLY_FULL),
     "closed ranges": pool.closed !== "0",
@@ -91,13 +93,13 @@ export function PoolRow({ pool }: { pool: MergedPool }) {
 }
 
 function PoolCard({ pool, defaultOpen }: { pool: MergedPool; defaultOpen: boolean }) {
-  const [isOpen, setOpen] = useState(defaultOpen);
+  const [isOpen, setOpen] = useRemembered(`pool ${pool.name} ${pool.retired}`, defaultOpen);
   const [showsRanges, setShowsRanges] = useState(false);
   const until = isTime(pool.closed_last)
     ? `reopens in ${duration(msUntil(pool.closed_last))}`
     : "operator action required";
   const shares = pool.shares.map(({ frontend, free }) => `${frontend} ${count(free)}`);
-  const leases = pool.leases.map((leases) => `${count(leases.count)} ${leases.state}`);
+  const leases = pool.leases.map((leases) => `${count(leases.count)} ${stateText(leases)}`);
   return (
     <details className="card" open={isOpen} onToggle={(event) => setOpen(event.currentTarget.open)}>
       <summary>

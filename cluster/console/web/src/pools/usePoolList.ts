@@ -1,8 +1,9 @@
 // The list on the Pools page. On a large site, it asks only for the pools that are shown.
-import { useMemo, useState } from "react";
+import { useMemo } from "react";
 import { get, getAll, type Page, problemOf, useLoad } from "../api";
 import { type Pool, useCluster } from "../cluster";
 import { naturally } from "../format";
+import { useRemembered } from "../remembered";
 import { useSettled } from "../typing";
 import { configuredName, fullestFirst, mergePools } from "./usage";
 
@@ -53,7 +54,7 @@ export function usePoolList(filter: string, byUsage: boolean) {
   const { network } = useCluster();
   const wanted = useSettled(filter.trim().toLowerCase());
   const configured = useMemo(() => matching(network.pool ?? [], wanted), [network, wanted]);
-  const [shown, setShown] = useState(POOLS_SHOWN);
+  const [shown, setShown] = useRemembered("shown", POOLS_SHOWN);
 
   const load = async (signal: AbortSignal) => {
     const arranged = (parts: Pool[]) => {
