@@ -6,6 +6,7 @@ use leasehold_client::links::{fetch, fetch_named, require};
 use leasehold_client::model::Link;
 use leasehold_client::view::label;
 use leasehold_common::exit::Failure;
+use leasehold_common::output::sanitize;
 use leasehold_common::table::{dash_if_empty, table};
 
 use crate::options::GlobalOptions;
@@ -47,7 +48,15 @@ fn natural_key(name: &str) -> Vec<(usize, Vec<u8>)> {
 }
 
 fn rows(links: &[Link]) -> Table {
-    let mut rows = table(["link", "state", "usage", "in use", "prefixes", "pools"]);
+    let mut rows = table([
+        "link",
+        "state",
+        "usage",
+        "in use",
+        "prefixes",
+        "pools",
+        "description",
+    ]);
     for link in links {
         rows.add_row([
             link.name.clone(),
@@ -56,6 +65,7 @@ fn rows(links: &[Link]) -> Table {
             link.in_use.to_string(),
             dash_if_empty(&link.prefixes.join(" ")),
             dash_if_empty(&link.pools.join(" ")),
+            sanitize(&dash_if_empty(&link.description)),
         ]);
     }
     rows

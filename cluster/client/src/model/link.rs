@@ -18,6 +18,8 @@ const NEARLY_FULL_PERCENT: u8 = 90;
 #[schemars(rename = "LinkSummary")]
 pub struct Link {
     pub name: String,
+    /// Empty if it has none.
+    pub description: String,
     pub prefixes: Vec<String>,
     /// The names of its pools.
     pub pools: Vec<String>,
@@ -53,12 +55,19 @@ impl Link {
         pools: &[v1::PoolInfo],
     ) -> BTreeMap<String, Self> {
         let mut links = BTreeMap::new();
-        for v1::Link { name, prefixes, .. } in &network.links {
+        for v1::Link {
+            name,
+            description,
+            prefixes,
+            ..
+        } in &network.links
+        {
             let prefixes = prefixes.iter().map(prefix_text).collect();
             links.insert(
                 name.clone(),
                 Self {
                     name: name.clone(),
+                    description: description.clone(),
                     prefixes,
                     pools: Vec::new(),
                     in_use: 0,

@@ -31,6 +31,10 @@ impl NetworkReader {
             prefixes,
             ..v1::Link::default()
         };
+        link.description = table
+            .string("description")
+            .map(|text| text.value)
+            .unwrap_or_default();
         read(&mut table, LINK, &mut link);
 
         if let Some(interface_id) = table.parsed("interface_id", parse_hex_or_text) {

@@ -136,7 +136,7 @@ export interface ConfiguredPool {
 
 /** The active configuration, with the keys of the network file. */
 export interface Network {
-  link?: { name: string; prefixes?: string[] }[];
+  link?: { name: string; description?: string; prefixes?: string[] }[];
   pool?: (ConfiguredPool & { name: string })[];
   relationship?: ({ name: string; pools?: string[] } & Balancing)[];
   auto?: Balancing;

@@ -171,6 +171,7 @@ test("a link's page shows its leases, hosts and options, and edits end in a revi
   await expect(page.locator("datalist option[value=sntp_servers]")).toHaveText("sntp_servers (31)");
   await page.getByLabel("Another option").fill("sntp_servers");
   await fill(page, { "Its value": "2001:db8::123", "Valid lifetime": "6h", "Renew time (T1)": "0.4" });
+  await fill(page, { Description: "Library, <east> wing" });
   await screenshot(page, "link-form");
   await press(page, "Review");
   await expect(page.getByRole("dialog").getByRole("alert")).toContainText(/^Pool\[1\]\.addresses: /);
@@ -186,7 +187,11 @@ test("a link's page shows its leases, hosts and options, and edits end in a revi
   const source = await site.run("network", "show", "--source", "-c", "admin.toml");
   for (const text of ["[[link]] # floor 11\n", 'valid = "6h"', "t1 = 0.4"]) expect(source).toContain(text);
   await go(page, "Links");
+  await page.getByRole("searchbox", { name: "Name or address" }).fill("library");
+  await expect(page.locator("td:last-child")).toHaveText(["Library, <east> wing"]);
+  await screenshot(page, "links-described");
   await go(page, "vlan11");
+  await expect(page.getByText("Library, <east> wing")).toBeVisible();
   await expect(page.getByRole("row", { name: /^dns_servers/ })).toContainText("2001:db8::54, 2001:db8::55this link");
   await expect(page.getByText(/of 512$/)).toBeVisible();
   const lifetimes = page.getByRole("region", { name: "Table of lifetimes" }).getByRole("cell");

@@ -148,6 +148,10 @@ fn has_new_settings(network: &v1::Network) -> bool {
             .any(|server| !server.former_server_duids.is_empty())
         || network.hosts.iter().any(|host| !host.relay.is_empty())
         || network.links.iter().any(|link| link.prefix_per_relay)
+        || network
+            .links
+            .iter()
+            .any(|link| !link.description.is_empty())
         || network.pools.iter().any(|pool| pool.empty_by_unix_ms != 0)
 }
 

@@ -197,7 +197,7 @@ fn concurrent_edits_all_apply(site: &Site, admin: &Client) {
     assert_eq!(
         rest["items"],
         json!([{
-            "name": "v19", "prefixes": ["2001:db8:19::/64"], "pools": ["v19-addresses"],
+            "name": "v19", "description": "", "prefixes": ["2001:db8:19::/64"], "pools": ["v19-addresses"],
             "in_use": 0, "usage_percent": 0, "state": "up",
         }])
     );

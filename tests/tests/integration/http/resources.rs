@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 use super::site::{Client, Site};
 
 const FORMULA: &str = "=cmd|' /C calc'!A0;@SUM(1,\"2\")";
+use crate::site::{admin, check_contains};
 
 #[test]
 fn hosts_and_leases() {
@@ -26,6 +27,7 @@ fn hosts_and_leases() {
     a_lease_becomes_a_reservation(&site, &api);
     leases_are_ended(&site, &api);
     the_audit_log_says_what_changed(&api);
+    a_link_can_be_described(&site, &api);
 }
 
 /// One field of every item of a list, with each page from a different node.
@@ -375,4 +377,28 @@ fn the_audit_log_says_what_changed(api: &Client) {
     )
     .expect(200);
     assert_eq!(subject(), "comments or layout changed");
+}
+
+fn a_link_can_be_described(site: &Site, api: &Client) {
+    let leases = || column(site, api, "/v1/leases?state=active", "address");
+    let before = leases();
+
+    let mut link = api.get("/v1/links/lan").expect(200);
+    link["description"] = "é".repeat(201).into();
+    let refusal = api.put("/v1/links/lan", &link).expect(400);
+    check_contains(refusal["detail"].to_string(), "description: is too long").unwrap();
+
+    link["description"] = "Büro\u{1b}[2J".into();
+    assert_eq!(api.put("/v1/links/lan", &link).expect(200)["changed"], true);
+    assert_eq!(
+        api.get("/v1/links/lan/status").expect(200)["description"],
+        link["description"]
+    );
+    assert_eq!(leases(), before);
+
+    let table = String::from_utf8(admin(&site.cluster, &["links"]).stdout).unwrap();
+    assert!(
+        table.contains("Büro") && !table.contains('\u{1b}'),
+        "{table}"
+    );
 }

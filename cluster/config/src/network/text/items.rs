@@ -140,6 +140,8 @@ pub(crate) fn host(dictionary: &Dictionary, mut wire: v1::Host) -> KeyValues {
 #[derive(Serialize)]
 pub(super) struct LinkText {
     name: String,
+    #[serde(skip_serializing_if = "String::is_empty")]
+    description: String,
     prefixes: Vec<String>,
     #[serde(flatten)]
     values: KeyValues,
@@ -193,6 +195,7 @@ impl LinkText {
 
         Self {
             name: wire.name,
+            description: wire.description,
             // Include the length even for /128, because the parser requires it.
             prefixes: link
                 .prefixes

@@ -42,6 +42,7 @@ export function Link({ name }: { name: string }) {
         </div>
         {link && <EditLink name={name} />}
       </div>
+      {link?.description && <p className="wraps">{link.description}</p>}
       <Problem>{error}</Problem>
       {link && (
         <>

@@ -10,9 +10,9 @@ import { AddLink } from "./forms";
 import { LinkState, poolText } from "./state";
 import { BY_STATUS, type Row, useLinkList } from "./useLinkList";
 
-const COLUMNS = ["Link", "State", "Usage", "In use", "Prefixes", "Pools"];
+const COLUMNS = ["Link", "State", "Usage", "In use", "Prefixes", "Pools", "Description"];
 
-const cells = ({ name, state, usage_percent, in_use, prefixes, configured }: Row) => [
+const cells = ({ name, state, usage_percent, in_use, prefixes, configured, description }: Row) => [
   <a key="name" className="short" href={href("link", name)}>
     {name}
   </a>,
@@ -28,6 +28,11 @@ const cells = ({ name, state, usage_percent, in_use, prefixes, configured }: Row
   count(in_use),
   <code key="prefixes">{prefixes.join(", ")}</code>,
   <code key="pools">{configured.map(poolText).join(", ")}</code>,
+  description && (
+    <div key="description" className="wraps">
+      {description}
+    </div>
+  ),
 ];
 
 export function Links() {

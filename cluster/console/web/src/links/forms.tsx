@@ -12,6 +12,7 @@ import { editedOptions, OptionFields, type Options } from "./options";
 
 /** A link as it is written. The forms keep the keys that they do not show. */
 export interface WrittenLink {
+  description?: string;
   prefixes?: string[];
   pool?: ConfiguredPool[];
   lifetimes?: Lifetimes;
@@ -50,6 +51,7 @@ function LinkFields({ link, isNew }: { link: WrittenLink; isNew: boolean }) {
     isNew ? "" : at < pools.length - 2 ? ` ${pool.name ?? at + 1}` : " to add";
   return (
     <>
+      <Field label="Description" name="description" defaultValue={link.description} />
       <Field
         label="On-link prefixes"
         name="prefixes"
@@ -103,7 +105,8 @@ function edited(link: WrittenLink, values: Values, isList: boolean): WrittenLink
   }
   const prefixes = values.prefixes ? listOf(values.prefixes) : undefined;
   const lifetimes = editedLifetimes(link.lifetimes ?? {}, values);
-  return { ...link, prefixes, lifetimes, pool: pools, options: editedOptions(link.options ?? {}, values, isList) };
+  const options = editedOptions(link.options ?? {}, values, isList);
+  return { ...link, description: values.description || undefined, prefixes, lifetimes, pool: pools, options };
 }
 
 /** Sends the edited link, and again if the added option turns out to be a list, which only the server knows. */

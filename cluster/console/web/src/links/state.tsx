@@ -3,6 +3,7 @@ import { words } from "../format";
 
 export interface LinkStatus {
   name: string;
+  description: string;
   prefixes: string[];
   pools: string[];
   in_use: number;

@@ -17,6 +17,7 @@ const NAMES_PER_REQUEST = 100;
 
 interface ConfiguredLink {
   name: string;
+  description: string;
   prefixes: string[];
   configured: (ConfiguredPool & { name: string })[];
 }
@@ -30,6 +31,7 @@ const byAddress = (a = "", b = "") => Number((spanOf(a)?.[0] ?? 0n) - (spanOf(b)
 
 const BY_NETWORK: Comparisons<ConfiguredLink> = {
   Link: (a, b) => naturally(a.name, b.name),
+  Description: (a, b) => naturally(a.description, b.description),
   Prefixes: (a, b) => byAddress(a.prefixes[0], b.prefixes[0]),
   Pools: (a, b) => byAddress(extent(a.configured[0] ?? {}), extent(b.configured[0] ?? {})),
 };
@@ -48,16 +50,18 @@ function sorted<T>(links: T[], comparisons: Comparisons<T>, { column, isDescendi
 
 function linksOf({ link = [], pool = [] }: Network): ConfiguredLink[] {
   const links = new Map<string | undefined, ConfiguredLink>(
-    link.map(({ name, prefixes = [] }) => [name, { name, prefixes, configured: [] }]),
+    link.map(({ name, description = "", prefixes = [] }) => [name, { name, description, prefixes, configured: [] }]),
   );
   for (const one of pool) links.get(one.link)?.configured.push(one);
   return [...links.values()].sort((a, b) => naturally(a.name, b.name));
 }
 
-/** Matches part of a name or prefix, or an address or prefix that overlaps the link or its pools. */
+/** Matches part of a name, description or prefix, or an address or prefix that overlaps the link or its pools. */
 function matching(links: ConfiguredLink[], text: string): ConfiguredLink[] {
   const span = spanOf(text);
-  return links.filter(({ name, prefixes, configured }) => {
+  return links.filter(({ name, description, prefixes, configured }) => {
+    if (description.toLowerCase().includes(text)) return true;
+
     const extents = [...prefixes, ...configured.map(extent)];
     if (span && extents.some((extent) => overlap(spanOf(extent), span))) return true;
     return [name, ...configured.map((pool) => pool.name), ...extents].some((known) => known.includes(text));

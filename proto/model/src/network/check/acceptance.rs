@@ -21,11 +21,24 @@ pub(super) fn check(c: &mut Checker, wire: &v1::Network) {
         );
     }
 
+    check_descriptions(c, wire);
     check_selectors(c, wire);
     check_special(c, wire);
     super::names::check_hostnames(c, wire);
     lifetimes::check_tables(c, wire);
     strict_options::check(c, wire);
+}
+
+/// In characters.
+const DESCRIPTION_MAX: usize = 200;
+
+fn check_descriptions(c: &mut Checker, wire: &v1::Network) {
+    for (i, link) in wire.links.iter().enumerate() {
+        if link.description.chars().count() > DESCRIPTION_MAX {
+            let message = format!("is too long: the limit is {DESCRIPTION_MAX} characters");
+            c.fail(Item::Link(i), "description", message);
+        }
+    }
 }
 
 /// Address blocks that no pool or link prefix may overlap, as (first, last, description). See RFC 4291 §2.4.
