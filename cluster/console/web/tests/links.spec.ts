@@ -196,6 +196,7 @@ test("a link's page shows its leases, hosts and options, and edits end in a revi
   await expect(page.getByText(/of 512$/)).toBeVisible();
   const lifetimes = page.getByRole("region", { name: "Table of lifetimes" }).getByRole("cell");
   await expect(lifetimes).toHaveText(["vlan11-addresses", "3h", "6h", "40%", "80%"]);
+  await expect(leases).toBeVisible();
   await screenshot(page, "link", true);
 
   await go(page, "Audit");

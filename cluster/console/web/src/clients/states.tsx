@@ -1,7 +1,7 @@
 // The states and kinds of leases, in the console's words.
 import { words } from "../format";
 
-export const STATES = {
+export const STATES: Record<string, string> = {
   active: "active",
   expired: "expired",
   released: "released",
@@ -25,7 +25,7 @@ export const isQuarantined = ({ in_quarantine, awaits_expiry }: Stateful) => !!i
 
 export function stateText(lease: Stateful): string {
   if (lease.in_quarantine) return isQuarantined(lease) ? "quarantined" : "ended";
-  return words(lease.state);
+  return STATES[lease.state] ?? words(lease.state);
 }
 
 export function LeaseState({ lease }: { lease: Stateful }) {
