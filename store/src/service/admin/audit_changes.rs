@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use leasehold_model::host::Host;
+use leasehold_model::network::difference;
 use leasehold_proto::v1;
 use leasehold_store_core::machine::ActiveNetwork;
 
@@ -89,25 +90,24 @@ fn of_version(replica: &SharedReplica, before: Option<&ActiveNetwork>, version: 
     let Some(after) = after else {
         return format!("version {version}");
     };
-    let before = before.map(ActiveNetwork::to_written).unwrap_or_default();
-    let changes = network_changes(before, after.to_written());
+    let before = before.map(ActiveNetwork::as_written).unwrap_or_default();
+    let changes = network_changes(&before, &after.as_written());
     format!("version {version}: {}", summarize(&changes, String::clone))
 }
 
-fn network_changes(mut old: v1::Network, mut new: v1::Network) -> Vec<String> {
+fn network_changes(old: &v1::Network, new: &v1::Network) -> Vec<String> {
     let mut changes = Vec::new();
     macro_rules! compare {
         ($($kind:literal: $list:ident),+) => {
-            $(changes.extend(take_changes($kind, &mut old.$list, &mut new.$list, |item| &item.name));)+
+            $(changes.extend(list_changes($kind, &old.$list, &new.$list, |item| &item.name));)+
         };
     }
     compare!("link": links, "pool": pools, "host": hosts, "class": classes, "zone": zones, "relationship": relationships);
 
-    if old.options.take() != new.options.take() {
+    if old.options != new.options {
         changes.push("options changed".to_owned());
     }
-    old.version = new.version;
-    if old != new {
+    if general_settings(old) != general_settings(new) {
         changes.push("general settings changed".to_owned());
     }
     if changes.is_empty() {
@@ -116,18 +116,40 @@ fn network_changes(mut old: v1::Network, mut new: v1::Network) -> Vec<String> {
     changes
 }
 
-/// Describes the differences between two lists, and empties them.
-fn take_changes<T: PartialEq>(
+fn general_settings(network: &v1::Network) -> v1::Network {
+    v1::Network {
+        version: 0,
+        options: None,
+        classes: Vec::new(),
+        zones: Vec::new(),
+        relationships: Vec::new(),
+        ..difference::without_lists(network)
+    }
+}
+
+fn list_changes<T: PartialEq>(
     kind: &str,
-    old: &mut Vec<T>,
-    new: &mut Vec<T>,
+    old: &[T],
+    new: &[T],
     name: fn(&T) -> &String,
 ) -> Vec<String> {
-    let mut unmatched = BTreeMap::from_iter(old.drain(..).map(|item| (name(&item).clone(), item)));
+    // Most changes leave the start and the end of a long list as they are.
+    let same = |(old, new): &(&T, &T)| old == new;
+    let start = old.iter().zip(new).take_while(same).count();
+    let (old, new) = (&old[start..], &new[start..]);
+    let end = old
+        .iter()
+        .rev()
+        .zip(new.iter().rev())
+        .take_while(same)
+        .count();
+
+    let old = old[..old.len() - end].iter();
+    let mut unmatched = BTreeMap::from_iter(old.map(|item| (name(item), item)));
 
     let mut changes = Vec::new();
-    for item in new.drain(..) {
-        let name = name(&item);
+    for item in &new[..new.len() - end] {
+        let name = name(item);
         match unmatched.remove(name) {
             Some(old) if old == item => {}
             Some(_) => changes.push(format!("{kind} {name} changed")),

@@ -11,6 +11,7 @@ use hashbrown::HashSet;
 use leasehold_model::network::{Network, difference};
 use leasehold_proto::v1;
 use prost::Message;
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -80,10 +81,16 @@ impl ActiveNetwork {
     /// The configuration as written, with the ids and server DUIDs that the store assigned.
     #[must_use]
     pub fn to_written(&self) -> v1::Network {
+        self.as_written().into_owned()
+    }
+
+    /// Like [`Self::to_written`], but makes a copy only if there is an `[auto]` section.
+    #[must_use]
+    pub fn as_written(&self) -> Cow<'_, v1::Network> {
         let concrete = self.concrete.to_wire();
         match &self.written {
-            Some(written) => with_ids_of(concrete, written),
-            None => concrete.clone(),
+            Some(written) => Cow::Owned(with_ids_of(concrete, written)),
+            None => Cow::Borrowed(concrete),
         }
     }
 
