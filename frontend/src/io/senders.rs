@@ -93,8 +93,9 @@ impl Round {
         let out = &self.out;
         let mut position = 0;
         let mut may_wait = true;
+        let mut may_segment = true;
 
-        // Terminates because, except on EINTR, each iteration advances or uses up the single wait.
+        // Terminates because, except on EINTR, each iteration advances, or uses up the single wait or retry.
         while position < out.len() {
             // Checked before every system call, because the thread may have stalled since the
             // previous one (R4).
@@ -105,7 +106,7 @@ impl Round {
                 break;
             }
 
-            match batch.send(socket, out, position) {
+            match batch.send(socket, out, position, may_segment) {
                 Ok(sent) => {
                     // The kernel should send at least one reply or fail. Advance regardless, to rule out an infinite
                     // loop.
@@ -123,6 +124,8 @@ impl Round {
                     add(&stats.replies_blocked, out.len() - position);
                     break;
                 }
+                // Segments cannot be fragmented, and IPsec and some interfaces refuse them.
+                Err(_) if may_segment => may_segment = false,
                 Err(errno) => {
                     // The error is about the first reply only.
                     let path = out.iter_from(position).next().map(|(_, path)| path);

@@ -2,11 +2,13 @@
 
 use std::collections::BTreeSet;
 
+use leasehold_frontend_core::codec::wire::msg::RELAY_REPLY;
 use nix::errno::Errno;
 
 use super::super::clock;
 use super::super::packet_loop::PacketLoopError;
 use super::super::receive::{DATAGRAM_LEN_MAX, RecvBatch};
+use super::super::senders::{Round, Senders};
 use super::super::socket::SocketError;
 use super::*;
 
@@ -447,4 +449,46 @@ fn datagrams_queued_during_stall_are_dropped() {
     server.thread.stop().unwrap();
     let counts = server.stats.counts();
     assert_eq!((counts.datagrams_too_old, counts.datagrams_handled), (1, 1));
+}
+
+/// Sends `replies` in one round, and returns the datagrams that arrive.
+fn send_burst(replies: &[Vec<u8>], source: Option<Ipv6Addr>) -> Vec<Vec<u8>> {
+    let socket = ServerSocket::open(&loopback_any_port()).unwrap();
+    let stats = PacketStats::default();
+    let relay = client(Ipv6Addr::LOCALHOST);
+    let path = ReplyPath {
+        destination: SocketAddrV6::new(
+            Ipv6Addr::LOCALHOST,
+            relay.local_addr().unwrap().port(),
+            0,
+            0,
+        ),
+        interface_index: 0,
+        source,
+    };
+
+    let mut round = Round::new();
+    for reply in replies {
+        assert!(round.out.push(reply, path));
+    }
+    std::thread::scope(|scope| {
+        let mut senders = Senders::start(&socket, &stats, 0, scope).unwrap();
+        senders.send(&mut round, SendLimit::NONE, false);
+    });
+
+    assert_eq!(stats.counts().replies_sent, replies.len() as u64);
+    replies.iter().map(|_| receive(&relay).0).collect()
+}
+
+#[test]
+fn a_burst_to_a_relay_arrives_as_separate_datagrams() {
+    let reply = |number: u8, len: usize| [vec![RELAY_REPLY], vec![number; len]].concat();
+    let mixed = Vec::from_iter((0..100).map(|number| reply(number, 90 + usize::from(number / 47))));
+    // The kernel refuses these as segments, because together they exceed a datagram.
+    let long = Vec::from_iter((0..4).map(|number| reply(number, 17_000)));
+
+    for source in [None, Some(Ipv6Addr::LOCALHOST)] {
+        assert_eq!(send_burst(&mixed, source), mixed);
+        assert_eq!(send_burst(&long, source), long);
+    }
 }
