@@ -12,6 +12,7 @@ mod lifetimes;
 mod lines;
 mod lookalikes;
 mod lookups;
+mod moves;
 mod rapid_commit;
 mod reconciliation;
 mod reserved_lines;

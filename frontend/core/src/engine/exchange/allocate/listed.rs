@@ -7,8 +7,8 @@
 //!   down (R7).
 //! - One whose restored record is unconfirmed is neither extended nor withdrawn (R11).
 //!
-//! Limitation: withdrawing a pool lease in a Reply does not end its record. It keeps its route, its leasequery entry
-//! and possibly its DNS name until it expires.
+//! Withdrawing a lease does not end its record, because the Reply may be lost. The next renewal does (R9), except for
+//! a pool lease on another link, where a copy of the client may be using it.
 
 use super::assignment::{extend_held, is_held};
 use super::context::Context;
