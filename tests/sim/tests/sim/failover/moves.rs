@@ -53,6 +53,69 @@ fn put_host(pair: &mut Pair, client: &Client, fixed: Prefix) {
     pair.advance(secs(1));
 }
 
+/// Moves a router to `far` in a store outage. Returns the leases that it has kept from `lan`.
+fn move_in_outage(pair: &mut Pair, router: &mut Client, kind: u8) -> Vec<Prefix> {
+    let old = router.leases.clone();
+    pair.set_store_up(false);
+    pair.advance(secs(10));
+
+    router.relays[0].segment = 2;
+    router.exchange(pair, kind, TIMEOUT).expect("a Reply");
+
+    let (kept, new): (Vec<_>, Vec<_>) = router.leases.iter().partition(|lease| old.contains(lease));
+    assert_eq!(new.len(), 2, "{new:?}");
+    kept.into_iter().map(|&(_, prefix)| prefix).collect()
+}
+
+// Covers SV-332.
+#[test]
+fn a_router_that_moves_in_a_store_outage_is_renumbered() {
+    for kind in [msg::RENEW, msg::REBIND] {
+        let mut pair = Pair::serving(two_links(), &BOTH);
+        let mut router = router_on_lan(&mut pair);
+
+        assert_eq!(move_in_outage(&mut pair, &mut router, kind), []);
+    }
+}
+
+// Covers SV-344.
+#[test]
+fn a_router_that_moves_to_another_relationship_in_a_store_outage_gets_new_leases() {
+    let mut network = two_links();
+    let first = &mut network.relationships[0];
+    let second = v1::Relationship {
+        name: "second".into(),
+        primary: std::mem::take(&mut first.secondary),
+        pools: first.pools.split_off(2),
+        ..first.clone()
+    };
+    network.relationships.push(second);
+    let mut pair = Pair::serving(network, &BOTH);
+    let mut router = router_on_lan(&mut pair);
+
+    // The frontend has no record of the old leases, and their pools may have moved to this link.
+    assert_eq!(move_in_outage(&mut pair, &mut router, msg::REBIND).len(), 2);
+
+    pair.set_store_up(true);
+    pair.advance(secs(3));
+    router.exchange(&mut pair, msg::RENEW, TIMEOUT).unwrap();
+    assert_eq!(router.leases.len(), 2);
+}
+
+// Covers SV-344.
+#[test]
+fn a_router_that_leaves_its_reserved_address_in_a_store_outage_gets_another() {
+    let reserved = prefix("2001:db8:1::9/128");
+    let mut pair = Pair::serving(two_links(), &BOTH);
+    put_host(&mut pair, &Client::new(1), reserved);
+    let mut router = router_on_lan(&mut pair);
+
+    assert_eq!(
+        move_in_outage(&mut pair, &mut router, msg::REBIND),
+        [reserved]
+    );
+}
+
 // Covers R9.
 #[test]
 fn a_withdrawn_lease_ends_when_its_client_renews_without_it() {

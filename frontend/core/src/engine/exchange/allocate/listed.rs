@@ -11,7 +11,7 @@
 //! a pool lease on another link, where a copy of the client may be using it.
 
 use super::assignment::{extend_held, is_held};
-use super::context::Context;
+use super::context::{Context, defer_first_copy};
 use super::fixed::is_up_to_date;
 use super::plan::IaAnswer;
 use crate::codec::{Discard, Ia, MessageKind};
@@ -86,6 +86,12 @@ pub(super) fn classify(
     }
 
     if cx.is_off_link(ia.kind, prefix) {
+        if let Some(pool) = cx.topology.pool_of(prefix)
+            && pool.link != cx.link.id
+        {
+            return classify_of_other_link(cx, leases, prefix);
+        }
+
         let has_another = known.iter().any(|lease| is_held(cx, lease));
         return if has_another {
             ListedLease::Skipped
@@ -100,6 +106,7 @@ pub(super) fn classify(
             Some(pool) if pool.link != cx.link.id && leases.session().is_replay_complete() => {
                 ListedLease::NotTheirs
             }
+            Some(pool) if pool.link != cx.link.id => classify_of_other_link(cx, leases, prefix),
             Some(_) => OTHER_SERVER,
             // A disconnected frontend may have missed a pool's growth or a new reservation.
             None if !is_up_to_date(cx, leases) => ListedLease::Unknown(Discard::UnrecordedLease),
@@ -142,6 +149,33 @@ pub(super) fn classify(
     }
 }
 
+/// Classifies a lease that belongs to another link, according to a configuration that may be outdated.
+fn classify_of_other_link(cx: &Context<'_, '_>, leases: &Leases, prefix: Prefix) -> ListedLease {
+    let is_leased_there = leases
+        .records()
+        .binding_and_state(prefix)
+        .is_some_and(|(binding, state)| binding.link != cx.link.id && state == LeaseState::Active);
+    let is_autonomous = leases
+        .own_network()
+        .pool_of(prefix)
+        .is_some_and(|pool| leases.is_autonomous(cx.now, pool.id));
+
+    // R2: it cannot be assigned on this link before this session has acknowledged its end.
+    if is_leased_there
+        && is_autonomous
+        && leases.blocks_reuse_of(prefix)
+        && leases.records().confirmation_of(prefix).is_confirmed()
+    {
+        return ListedLease::NotTheirs;
+    }
+
+    // It may be valid here by now, so it is not withdrawn. But a client that has moved needs another.
+    match defer_first_copy(cx) {
+        Ok(()) => ListedLease::Skipped,
+        Err(reason) => ListedLease::Unknown(reason),
+    }
+}
+
 /// Classifies a listed lease that is reserved, but not assigned to this IA as a fixed lease (R10).
 fn classify_reserved(
     cx: &Context<'_, '_>,
@@ -157,6 +191,11 @@ fn classify_reserved(
     let is_held = |record: &KnownLease| {
         record.state == LeaseState::Active && leases.is_autonomous(cx.now, record.pool)
     };
+    let is_for_other_link = leases
+        .records()
+        .reservation(prefix)
+        .and_then(|reservation| reservation.host.as_ref())
+        .is_some_and(|key| !key.link().is_empty() && key.link() != cx.link.name);
 
     if first.is_some_and(|first| first.iaid != ia.iaid) {
         ListedLease::OtherIa
@@ -166,6 +205,8 @@ fn classify_reserved(
         ListedLease::Unconfirmed
     } else if is_up_to_date(cx, leases) || record.is_some_and(is_held) {
         ListedLease::NotTheirs
+    } else if is_for_other_link && defer_first_copy(cx).is_ok() {
+        ListedLease::Skipped
     } else {
         ListedLease::Unknown(Discard::UnrecordedLease)
     }
