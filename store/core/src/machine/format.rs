@@ -172,6 +172,8 @@ rules_since! { 7:
     has_network_differences,
     /// A network may be as large as [`SizeLimits::CURRENT`], and its previous version is kept whatever their size.
     allows_large_networks,
+    /// A host keeps its leased prefix while the enlarged one waits for other clients.
+    keeps_prefix_until_enlarged,
 }
 
 impl Format {

@@ -244,15 +244,25 @@ impl Machine {
                 .filter(|r| r.shared.prefix != shared.prefix)
         };
 
+        // A host keeps its prefix while the enlarged one is closed.
+        let is_enlargement = |other: &ReservationRecord| {
+            let larger = if other.shared.prefix.contains(shared.prefix) {
+                &other.shared
+            } else {
+                shared
+            };
+            other.shared.host == shared.host && larger.access == Access::Nobody
+        };
+
         let faults = [
             (!access_valid, "has an access that does not fit its state"),
             (
                 find::host_with(&self.cluster, &self.hosts, key)
-                    .is_none_or(|host| !host.fixed.contains(&shared.prefix)),
+                    .is_none_or(|host| !host.fixed.iter().any(|own| own.contains(shared.prefix))),
                 "is not its host's",
             ),
             (
-                others().any(|other| other.shared.host.is_some()),
+                others().any(|other| other.shared.host.is_some() && !is_enlargement(other)),
                 "overlaps with one that does not end",
             ),
             (

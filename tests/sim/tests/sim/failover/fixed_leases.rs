@@ -1,12 +1,12 @@
 //! Who may take or end a fixed lease, and who keeps one while its reservation changes (R10).
 
-use super::{BOTH, TIMEOUT, boot, release, router, secs};
+use super::{BOTH, TIMEOUT, assert_renews, boot, release, router, secs};
 use leasehold_frontend_core::codec::wire::msg;
 use leasehold_proto::lease::{Lease, LeaseState};
 use leasehold_proto::types::Prefix;
 use leasehold_proto::v1;
 use leasehold_sim::pair::{Client, Pair, Relay, network};
-use leasehold_store_core::machine::Command;
+use leasehold_store_core::machine::{Command, RestoreOptions};
 use std::sync::Arc;
 
 const A: &str = "fe-a";
@@ -279,4 +279,108 @@ fn a_router_is_recognised_on_another_line_by_the_mac_address_from_its_relay() {
         moved.relays[0].mac = Some([2, 0, 0, 0, 0, last_byte]);
         assert_eq!(boot(&mut pair, &mut moved) == reserved(), is_same);
     }
+}
+
+/// Enlarges the /60 of router 1 to a /59 whose other half is leased to router 2. Returns both routers, and the /59.
+fn enlarged(identify_by: &str) -> (Pair, Client, Client, Prefix) {
+    let mut network = network(0, 16);
+    network.links[0].identify_by = identify_by.into();
+    let mut pair = Pair::serving(network, &BOTH);
+    let mut neighbour = router(2, "p2");
+    let taken = boot(&mut pair, &mut neighbour);
+    let small = Prefix::containing(taken.bits() ^ 1 << 68, 60).expect("a valid length");
+    let large = Prefix::containing(taken.bits(), 59).expect("a valid length");
+
+    let mut first = router(1, "p1");
+    put(&mut pair, with_prefix(port_host(), small));
+    assert_eq!(boot(&mut pair, &mut first), small);
+
+    put(&mut pair, with_prefix(port_host(), large));
+    (pair, first, neighbour, large)
+}
+
+fn with_prefix(host: v1::Host, prefix: Prefix) -> v1::Host {
+    v1::Host {
+        fixed: vec![prefix.into()],
+        ..host
+    }
+}
+
+// Covers R10.
+#[test]
+fn a_router_keeps_its_prefix_until_the_enlarged_one_is_free() {
+    for identify_by in ["", "interface_id"] {
+        let (mut pair, mut first, _, large) = enlarged(identify_by);
+        let small = first.lease().unwrap();
+
+        let reply = first.exchange(&mut pair, msg::RENEW, TIMEOUT).unwrap();
+        assert_eq!(reply.leases, [(small, 600)]);
+        assert_eq!(boot(&mut pair, &mut first), small);
+
+        // The neighbour's lease expires.
+        pair.idle(secs(80));
+        let reply = first.exchange(&mut pair, msg::RENEW, TIMEOUT).unwrap();
+        assert_eq!(reply.leases, [(large, 600), (small, 0)]);
+
+        pair.idle(secs(20));
+        first.exchange(&mut pair, msg::RENEW, TIMEOUT).unwrap();
+        pair.advance(secs(1));
+        assert!(pair.machine.reservation(small).is_none());
+        assert!(!pair.machine.is_reservation_waiting(large));
+    }
+}
+
+// Covers R10.
+#[test]
+fn an_enlargement_can_be_undone_while_it_waits() {
+    let (mut pair, mut first, mut neighbour, large) = enlarged("");
+    let small = first.lease().unwrap();
+
+    put(&mut pair, with_prefix(port_host(), small));
+
+    assert!(pair.machine.reservation(large).is_none());
+    assert_renews(&mut pair, &mut first);
+    assert_renews(&mut pair, &mut neighbour);
+}
+
+// Covers R10.
+#[test]
+fn the_next_host_of_an_enlarged_prefix_waits_for_renewals_of_the_old_one() {
+    let (mut pair, mut first, mut neighbour, large) = enlarged("");
+    let mut next = router(3, "p3");
+
+    // A disconnected frontend goes on renewing the old prefix.
+    pair.cut(B);
+    put(&mut pair, with_prefix(host_of(&next), large));
+    release(&mut pair, &mut neighbour);
+    pair.idle(secs(200));
+    let reply = first.exchange_at(&mut pair, Some(B), msg::RENEW, TIMEOUT);
+    assert_eq!(reply.unwrap().leases, [(first.lease().unwrap(), 600)]);
+    pair.crash(B);
+
+    pair.idle(secs(590));
+    assert!(!boot(&mut pair, &mut next).overlaps(large));
+
+    pair.idle(secs(200));
+    assert_eq!(boot(&mut pair, &mut next), large);
+}
+
+// Covers R10, R11.
+#[test]
+fn a_backup_does_not_bring_back_the_prefix_that_an_enlarged_one_has_replaced() {
+    let (mut pair, mut first, mut neighbour, large) = enlarged("");
+    let small = first.lease().unwrap();
+    let backup = pair.backup();
+
+    release(&mut pair, &mut neighbour);
+    for _ in 0..3 {
+        pair.idle(secs(20));
+        first.exchange(&mut pair, msg::RENEW, TIMEOUT).unwrap();
+    }
+    pair.restore(backup, RestoreOptions::default());
+    pair.advance(secs(8));
+
+    let old = pair.machine.reservation(small);
+    assert!(old.is_none_or(|old| old.host.is_none()));
+    assert_eq!(assert_renews(&mut pair, &mut first).lease(), Some(large));
 }

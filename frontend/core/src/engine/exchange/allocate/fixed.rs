@@ -202,8 +202,11 @@ fn retire_other_leases(
 
     let rebinds = cx.message.kind == MessageKind::Rebind;
     for prefix in listed {
+        let is_own = host.fixed.contains(&prefix)
+            || answer.entries.iter().any(|entry| entry.prefix == prefix);
+
         // A Rebind may list leases of another server, which must not be withdrawn (SV-344).
-        if host.fixed.contains(&prefix) || rebinds && is_foreign(cx, leases, ia.kind, prefix) {
+        if is_own || rebinds && is_foreign(cx, leases, ia.kind, prefix) {
             continue;
         }
 
@@ -264,7 +267,8 @@ fn prefixes_for(cx: &Context<'_, '_>, leases: &Leases, host: &Host, ia: &Ia<'_>)
     let own_ias: SmallVec<&Ia<'_>, IAS_MAX> = cx.message.ias_of(ia.kind).filter(is_hosts).collect();
     let ias = || own_ias.iter();
 
-    let fixed = host.fixed.iter().copied().filter(|prefix| {
+    let with_kept = |&prefix: &Prefix| leases.records().kept_within(prefix).chain([prefix]);
+    let fixed = host.fixed.iter().flat_map(with_kept).filter(|prefix| {
         prefix.kind() == ia.kind
             && !cx.is_off_link(ia.kind, *prefix)
             && super::exclude::is_assignable(cx, *prefix)

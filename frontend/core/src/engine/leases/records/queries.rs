@@ -111,6 +111,17 @@ impl Records {
         self.reservations.get(prefix)
     }
 
+    /// The prefixes that a host keeps while its enlarged prefix waits (R10).
+    pub(crate) fn kept_within(&self, larger: Prefix) -> impl Iterator<Item = Prefix> {
+        self.reservations
+            .get(larger)
+            .filter(|larger| larger.access == Access::Nobody)
+            .into_iter()
+            .flat_map(|larger| self.reservations.within(larger.prefix))
+            .filter(|kept| kept.host.is_some())
+            .map(|kept| kept.prefix)
+    }
+
     /// Whether a reservation is restricted to a line, or its last fixed lease is another client's.
     pub(crate) fn is_fixed_for_other(&self, prefix: Prefix, duid: &[u8]) -> bool {
         let Some(reservation) = self.reservations.get(prefix) else {

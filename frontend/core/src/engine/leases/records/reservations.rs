@@ -57,6 +57,17 @@ impl Reservations {
         self.by_prefix.iter().filter_map(|entry| self.at(entry.at))
     }
 
+    /// The reservations within a prefix, without its own.
+    pub(in crate::engine::leases) fn within(
+        &self,
+        prefix: Prefix,
+    ) -> impl Iterator<Item = &Reservation> {
+        self.by_prefix
+            .iter_from(Bound::Excluded(&prefix))
+            .take_while(move |entry| prefix.contains(entry.prefix))
+            .filter_map(|entry| self.at(entry.at))
+    }
+
     /// Whether any address of a lease is reserved.
     #[inline]
     pub(in crate::engine::leases) fn overlap(&self, prefix: Prefix) -> bool {

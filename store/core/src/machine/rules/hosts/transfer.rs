@@ -1,5 +1,6 @@
 //! R10: starting, transferring and ending reservations. `obstacles` determines when a wait is over.
 
+use super::find::host_with;
 use super::lines;
 use super::obstacles::{Obstacle, Obstacles};
 use crate::machine::outcome::Applied;
@@ -8,7 +9,7 @@ use crate::machine::tables::{
     ANY_LINK, Activity, Cluster, HostTable, LeaseTable, PoolTable, RangeTable, ReservationRecord,
     ReservationTable, SessionTable,
 };
-use leasehold_model::host::{Access, Holder, Host};
+use leasehold_model::host::{Access, Holder, Host, HostKey};
 use leasehold_proto::lease::{Lease, LeaseExtra, LeaseState};
 use leasehold_proto::lifetimes::LifetimeHint;
 use leasehold_proto::types::{Duid, Prefix};
@@ -38,9 +39,10 @@ impl HostWriter<'_> {
             None => return,
         };
 
-        for &prefix in &host.fixed {
-            let old = self.reservations.get(&prefix);
-            let mut record = old
+        for prefix in self.reserved_for(host) {
+            let mut record = self
+                .reservations
+                .get(&prefix)
                 .cloned()
                 .unwrap_or_else(|| ReservationRecord::new(prefix, link, self.cluster.applied));
             record.link = link;
@@ -54,8 +56,12 @@ impl HostWriter<'_> {
                     .bounds,
             );
 
+            for kept in self.kept_to_end(&record) {
+                self.end_reservation(kept, out);
+            }
+
             let record = self.try_advance(&record).unwrap_or(record);
-            if old != Some(&record) {
+            if self.reservations.get(&prefix) != Some(&record) {
                 self.reservations.put(record, out);
             }
         }
@@ -63,17 +69,104 @@ impl HostWriter<'_> {
 
     /// Starts ending the reservations of `old` that `new` does not keep. Both must be for the same client.
     pub(super) fn end_reservations(&mut self, old: &Host, new: Option<&Host>, out: &mut Applied) {
-        for prefix in old
-            .fixed
+        for prefix in self.reserved_for(old) {
+            let stays =
+                new.is_some_and(|new| new.fixed.contains(&prefix) || self.may_keep(new, prefix));
+            if !stays {
+                self.end_reservation(prefix, out);
+            }
+        }
+    }
+
+    fn end_reservation(&mut self, prefix: Prefix, out: &mut Applied) {
+        let Some(mut record) = self.reservations.get(&prefix).cloned() else {
+            return;
+        };
+        record.stop(self.cluster);
+        record.shared.host = None;
+        self.reservations.put(record, out);
+    }
+
+    /// A host's addresses and prefixes, each preceded by those that the host keeps within it.
+    fn reserved_for(&self, host: &Host) -> Vec<Prefix> {
+        host.fixed
             .iter()
-            .filter(|prefix| new.is_none_or(|new| !new.fixed.contains(prefix)))
-        {
-            let Some(mut record) = self.reservations.get(prefix).cloned() else {
-                continue;
-            };
-            record.stop(self.cluster);
-            record.shared.host = None;
-            self.reservations.put(record, out);
+            .flat_map(|&prefix| self.kept_within(prefix, &host.key).chain([prefix]))
+            .collect()
+    }
+
+    /// Whether a host's leased prefix has been enlarged. It then stays the host's until the larger one is free.
+    fn may_keep(&self, host: &Host, prefix: Prefix) -> bool {
+        let is_leased = self.reservations.get(&prefix).is_some_and(|record| {
+            let lease = record.shared.lease.as_ref();
+            record.wait.is_none()
+                && record.shared.host.as_ref() == Some(&host.key)
+                && lease.is_some_and(|lease| lease.state == LeaseState::Active)
+        });
+
+        self.cluster.format.keeps_prefix_until_enlarged()
+            && is_leased
+            && host.fixed.iter().any(|larger| larger.contains(prefix))
+    }
+
+    /// The reservations that a host keeps within its enlarged prefix.
+    fn kept_within(&self, larger: Prefix, key: &HostKey) -> impl Iterator<Item = Prefix> {
+        let may_have_any =
+            self.cluster.format.keeps_prefix_until_enlarged() && !larger.is_address();
+        may_have_any
+            .then(|| self.reservations.overlapping(larger))
+            .into_iter()
+            .flatten()
+            .filter(move |record| record.shared.host.as_ref() == Some(key))
+            .map(|record| record.shared.prefix)
+            .filter(move |prefix| prefix.len_bits() > larger.len_bits())
+    }
+
+    /// The kept reservations within an enlarged prefix, if it waits for nothing else.
+    fn kept_to_end(&self, record: &ReservationRecord) -> Vec<Prefix> {
+        let Some(key) = &record.shared.host else {
+            return Vec::new();
+        };
+
+        let kept: Vec<Prefix> = self.kept_within(record.shared.prefix, key).collect();
+        let is_kept = |obstacle: Obstacle<'_>| {
+            kept.iter()
+                .any(|prefix| obstacle == Obstacle::Reservation(*prefix))
+        };
+        if !kept.is_empty() && self.obstacles().all(record, is_kept) {
+            kept
+        } else {
+            Vec::new()
+        }
+    }
+
+    /// Ends the kept reservations that a waiting one no longer needs. That is the waiting one itself, if it is kept:
+    /// it could not start again within the larger one.
+    fn end_kept(&mut self, waiting: Prefix, out: &mut Applied) {
+        let Some(record) = self.reservations.get(&waiting) else {
+            return;
+        };
+        let Some(key) = record
+            .shared
+            .host
+            .as_ref()
+            .filter(|_| record.wait.is_some())
+        else {
+            return;
+        };
+
+        let is_kept = self.cluster.format.keeps_prefix_until_enlarged()
+            && host_with(self.cluster, self.hosts, key)
+                .is_some_and(|host| !host.fixed.contains(&waiting));
+        let ending = if is_kept {
+            vec![waiting]
+        } else {
+            self.kept_to_end(record)
+        };
+
+        for prefix in ending {
+            self.end_reservation(prefix, out);
+            self.reservations.request_round(self.cluster.time);
         }
     }
 
@@ -91,6 +184,8 @@ impl HostWriter<'_> {
         };
 
         for &prefix in &prefixes {
+            self.end_kept(prefix, out);
+
             let Some(record) = self.reservations.get(&prefix) else {
                 out.record_violation("a waiting reservation is missing");
                 continue;
@@ -149,12 +244,11 @@ impl HostWriter<'_> {
 
     /// The new record of a waiting reservation, if it can be opened to more clients now. `None` if nothing changes.
     ///
-    /// Limitations: a host that changes its DUID must wait for the old DUID's lease to end. A host whose enlarged
-    /// prefix overlaps other clients' leases loses its old prefix and uses a pool until they end.
+    /// Limitation: a host that changes its DUID must wait for the old DUID's lease to end.
     fn try_advance(&self, record: &ReservationRecord) -> Option<ReservationRecord> {
         let wait = record.wait.as_deref()?;
-        let is_ending = record.shared.host.is_none();
-        if is_ending {
+        let key = record.shared.host.as_ref()?;
+        if self.kept_within(record.shared.prefix, key).next().is_some() {
             return None;
         }
 
