@@ -1,6 +1,7 @@
 //! R11: running frontends rebuild a lost store.
 
-use leasehold_frontend_core::codec::wire::msg;
+use leasehold_frontend_core::codec::wire::{msg, opt};
+use leasehold_frontend_core::codec::{LeaseTimes, TransactionId, Writer};
 use leasehold_model::host::Access;
 use leasehold_proto::reconfigure::ReconfigureSecret;
 use leasehold_proto::sabotage::{Mechanism, switch_off};
@@ -10,6 +11,7 @@ use leasehold_proto::v1;
 use leasehold_sim::pair::{Client, Pair, STEP, network};
 use leasehold_store_core::machine::{Command, Machine, OldRows, RestoreOptions, Vouch};
 use std::collections::BTreeSet;
+use std::net::Ipv6Addr;
 use std::ops::Range;
 use std::time::Duration;
 
@@ -481,6 +483,52 @@ fn addresses_that_were_freed_since_the_backup_are_assigned_again() {
             "{assigned}"
         );
     }
+}
+
+/// Whether a new client's registration of this address is acknowledged.
+fn can_register(pair: &mut Pair, at: Prefix) -> bool {
+    let times = LeaseTimes {
+        preferred_secs: 100,
+        valid_secs: 100,
+    };
+    let mut message = Vec::new();
+    let mut write = || {
+        let mut w = Writer::new(&mut message, 1400);
+        w.message(msg::ADDR_REG_INFORM, TransactionId([1, 2, 3]))?;
+        w.option(opt::CLIENT_ID, &Client::new(77).duid)?;
+        w.ia_address(at.bits(), times)
+    };
+    write().expect("a short message");
+
+    pair.take_replies();
+    pair.multicast(Ipv6Addr::from_bits(at.bits()), &message);
+    pair.advance(Duration::from_secs(2));
+    !pair.take_replies().is_empty()
+}
+
+// Covers SV-381, R11.
+#[test]
+fn a_fixed_address_cannot_be_registered_after_its_reservation_was_lost() {
+    let mut file = network(64, 0);
+    file.links[0].register_addresses = true;
+    let mut pair = Pair::serving(file, &["fe-a"]);
+    let backup = pair.backup();
+    put_hosts(&mut pair, vec![host(0, address(5))]);
+    assert_eq!(obtain(&mut pair, 0..1)[0].lease(), Some(address(5)));
+
+    // The frontend misses the first restore, so the second prefers the backup's hosts to its own.
+    pair.cut("fe-a");
+    restore(&mut pair, backup);
+    let backup = pair.backup();
+    pair.heal("fe-a");
+    restore(&mut pair, backup);
+    assert!(pair.machine.reservation(address(5)).is_none());
+
+    assert!(can_register(&mut pair, address(6)));
+    assert!(!can_register(&mut pair, address(5)));
+
+    pair.idle(Duration::from_secs(620));
+    assert!(can_register(&mut pair, address(5)));
 }
 
 /// Restores the store, and restarts both frontends before they can hand over.

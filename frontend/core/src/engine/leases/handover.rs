@@ -48,7 +48,40 @@ pub(super) fn client_of(records: &Records, duid: &[u8]) -> u64 {
 #[derive(Debug, Default)]
 pub(super) struct PendingHandover {
     pub(super) kept: Kept,
+    pub(super) once_reserved: OnceReserved,
     transfer: Option<Transfer>,
+}
+
+/// The addresses that were reserved in a lost cluster. Its successor may lack a reservation whose fixed lease is still
+/// valid, and no other record would show that the address is in use.
+#[derive(Debug, Default)]
+pub(super) struct OnceReserved {
+    addresses: BTreeSet<u128>,
+    /// When all their fixed leases have run out.
+    until: LocalTime,
+}
+
+impl OnceReserved {
+    fn add(&mut self, now: LocalTime, snapshot: &Snapshot) {
+        let Some(header) = snapshot.parts.first().and_then(|part| part.header.as_ref()) else {
+            return;
+        };
+
+        let reservations = snapshot.parts.iter().flat_map(|part| &part.reservations);
+        for reservation in reservations.filter(|reservation| reservation.prefix.is_address()) {
+            let valid = reservation.bounds.valid.as_duration();
+            let end = now + valid + header.network.timing.margin(valid);
+            self.until = self.until.max(end);
+            self.addresses.insert(reservation.prefix.bits());
+        }
+    }
+
+    pub(super) fn contains(&mut self, now: LocalTime, address: u128) -> bool {
+        if now >= self.until {
+            self.addresses.clear();
+        }
+        self.addresses.contains(&address)
+    }
 }
 
 #[derive(Debug)]
@@ -229,6 +262,8 @@ impl PendingHandover {
             self.transfer = None;
             return;
         }
+
+        self.once_reserved.add(now, &transfer.snapshot);
 
         let has_new_successor = transfer
             .successor

@@ -1,6 +1,7 @@
 //! Registers the addresses that clients have assigned themselves.
 
 use super::Leases;
+use crate::engine::leases::RegistrationOutcome;
 use crate::engine::leases::api::NoRegistration;
 use leasehold_model::network::Limits;
 use leasehold_proto::lease::LeaseExtra;
@@ -25,6 +26,12 @@ impl Leases {
         // A clean shutdown waits until everything is reported, and new registrations must not delay it.
         if !self.session.is_loaded() || self.session.is_stopping() {
             return Err(NoRegistration::Unavailable);
+        }
+
+        if self.handover.once_reserved.contains(now, address) {
+            self.registration_log()
+                .push(RegistrationOutcome::Leased, address, link.0);
+            return Err(NoRegistration::Leased);
         }
 
         let now = self
