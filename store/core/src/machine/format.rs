@@ -160,6 +160,8 @@ rules_since! { 7:
     weighs_evidence,
     /// A handover can replace a restored or handed-over lease that its client has released.
     releases_prove_nothing,
+    /// A handed-over Release outranks the earlier promises that the partner hands over.
+    orders_handed_over_releases,
     /// Inner relays, MAC addresses and a missing identifier tell subscribers apart.
     compares_all_evidence,
     /// A Decline ends the promises to its client, and an operator can lift that of a fixed lease.

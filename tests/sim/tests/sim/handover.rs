@@ -3,6 +3,7 @@
 use leasehold_frontend_core::codec::wire::{msg, opt};
 use leasehold_frontend_core::codec::{LeaseTimes, TransactionId, Writer};
 use leasehold_model::host::Access;
+use leasehold_proto::lease::LeaseState;
 use leasehold_proto::reconfigure::ReconfigureSecret;
 use leasehold_proto::sabotage::{Mechanism, switch_off};
 use leasehold_proto::time::ClusterTime;
@@ -482,6 +483,61 @@ fn addresses_that_were_freed_since_the_backup_are_assigned_again() {
             assigned == usize::from(size) - 2 || assigned > 0 && !is_open(&pair),
             "{assigned}"
         );
+    }
+}
+
+/// Client 0 releases its lease at `fe-a` in a store outage, and may get it back from `fe-b`. The store is then restored,
+/// and the frontend `late` hands over last.
+fn release_in_outage(pair: &mut Pair, late: &str, returns: bool) -> Client {
+    let mut client = obtain(pair, 0..1).remove(0);
+    let lease = client.lease();
+    pair.advance(TIMEOUT);
+    let backup = pair.backup();
+    pair.set_store_up(false);
+    pair.advance(TIMEOUT);
+
+    let reply = client
+        .clone()
+        .exchange_at(pair, Some("fe-a"), msg::RELEASE, TIMEOUT);
+    assert!(reply.is_some());
+    if returns {
+        let reply = client.obtain_at(pair, Some("fe-b"), TIMEOUT);
+        assert_eq!(reply.and_then(|reply| reply.lease()), lease);
+    }
+
+    pair.cut(late);
+    restore(pair, backup);
+    pair.heal(late);
+    pair.advance(TIMEOUT);
+    client
+}
+
+// Covers R11.
+#[test]
+fn a_release_during_the_outage_counts_unless_the_client_has_returned() {
+    for late in BOTH {
+        for (returns, state) in [(true, LeaseState::Active), (false, LeaseState::Released)] {
+            let mut pair = Pair::serving(network(4, 0), &BOTH);
+            let client = release_in_outage(&mut pair, late, returns);
+
+            assert_eq!(pair.state(client.lease().unwrap()), Some(state), "{late}");
+            assert_eq!(fill(&mut pair, &[client]), 3, "the address stays blocked");
+        }
+    }
+}
+
+// Covers R10, R11.
+#[test]
+fn the_release_of_a_fixed_lease_during_the_outage_counts_too() {
+    for late in BOTH {
+        for (returns, state) in [(true, LeaseState::Active), (false, LeaseState::Released)] {
+            let mut pair = Pair::serving(network(4, 0), &BOTH);
+            put_hosts(&mut pair, vec![host(0, address(5))]);
+            release_in_outage(&mut pair, late, returns);
+
+            let reservation = pair.machine.reservation(address(5)).unwrap();
+            assert_eq!(reservation.lease.as_ref().unwrap().state, state, "{late}");
+        }
     }
 }
 

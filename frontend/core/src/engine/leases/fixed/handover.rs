@@ -17,7 +17,7 @@ impl Fixed {
         self.hosts.of_store()
     }
 
-    /// Ordered by prefix, and including unreported promises. `time` is the cluster time at `now`.
+    /// Ordered by prefix, and including unreported promises and Releases. `time` is the cluster time at `now`.
     pub(in crate::engine::leases) fn reservations_to_hand_over(
         &self,
         session: &Session,
@@ -37,8 +37,21 @@ impl Fixed {
                 .unreported
                 .get(reservation.prefix, Step::Promise)
                 .or(sent.get(&reservation.prefix).copied());
+            let release = self
+                .unreported
+                .get(reservation.prefix, Step::End)
+                .filter(|end| end.kind == UpdateKind::Release)
+                .filter(|end| is_only_client(end, reservation.lease.as_deref(), promise));
+
             if let Some(promise) = promise {
                 reservation.lease = Some(Arc::new(promised(promise)));
+            }
+            if let Some(release) = release
+                && let Some(lease) = reservation.lease.as_mut().map(Arc::make_mut)
+            {
+                lease.state = LeaseState::Released;
+                lease.state_since = release.client_last_contact;
+                lease.client_last_contact = release.client_last_contact;
             }
 
             if is_held_on_other_link(table, reservation) {
@@ -128,6 +141,23 @@ fn is_held_on_other_link(table: &LeaseTable, reservation: &Reservation) -> bool 
         .network()
         .and_then(|network| network.link_named(key.link()));
     link.is_some_and(|link| link.id != holder.binding.link)
+}
+
+/// Whether a fixed lease has had no other client than the sender of this Release. Another might still use it.
+fn is_only_client(
+    release: &LeaseUpdate,
+    stored: Option<&Lease>,
+    promise: Option<&LeaseUpdate>,
+) -> bool {
+    let stored = stored.map(|lease| (&lease.binding, lease.acked_until));
+    let promised = promise.map(|promise| (&promise.binding, promise.ack_until));
+
+    stored
+        .into_iter()
+        .chain(promised)
+        .all(|(binding, others_until)| {
+            *binding == release.binding && others_until == ClusterTime::ZERO
+        })
 }
 
 fn promised(update: &LeaseUpdate) -> Lease {

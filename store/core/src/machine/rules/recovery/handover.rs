@@ -7,6 +7,7 @@
 //!
 //! Until then, only the ranges that an autonomous session owned are granted (R11).
 
+use super::leases::SHIFT_TOLERANCE;
 use super::succession::{ANY_SESSION, close_old_range};
 use crate::machine::outcome::Outcome;
 use crate::machine::tables::{
@@ -17,9 +18,11 @@ use leasehold_model::network::Network;
 use leasehold_model::session::{Handover, HandoverHeader, RangeRecord};
 use leasehold_proto::lease::{Confirmation, Lease, LeaseState};
 use leasehold_proto::sabotage::{Mechanism, is_off};
+use leasehold_proto::time::ClusterTime;
 use leasehold_proto::types::{Epoch, FrontendId, LogIndex};
 use leasehold_proto::v1::{self, HostChange};
 use std::cmp::Ordering;
+use std::time::Duration;
 
 /// Records a handed-over range. If it is open, its owner must hand over too. Returns false if the range or owner
 /// is unknown.
@@ -100,6 +103,25 @@ pub(crate) fn is_certain(cluster: &Cluster, lease: &Lease) -> bool {
         lease.confirmation.is_confirmed() && cluster.old_promises_may_hold_at(lease.prefix);
     lease.state != LeaseState::Free
         && (is_proven || lease.created > LogIndex(0) || !lease.epoch.is_none())
+}
+
+/// Whether the client released a lease at one partner after its last contact with the other. Both must be handed
+/// over, because the times in restored rows are not converted.
+pub(crate) fn is_later_release(cluster: &Cluster, released: &Lease, active: &Lease) -> bool {
+    let margin = cluster.timing().margin(Duration::ZERO);
+    let is_later = released.client_last_contact > active.client_last_contact + margin;
+
+    // Times before this cluster's zero all look alike. A later promise would still have moved the expiry, unless R3
+    // had capped it.
+    let saw_last_promise = active.client_last_contact == ClusterTime::ZERO
+        && active.valid_until < active.acked_until
+        && active.valid_until <= released.valid_until + SHIFT_TOLERANCE;
+
+    cluster.format.orders_handed_over_releases()
+        && released.state == LeaseState::Released
+        && active.state == LeaseState::Active
+        && released.binding == active.binding
+        && (is_later || saw_last_promise)
 }
 
 /// Awaits the frontends of a handed-over network if it is the lost cluster's newest so far. Returns whether it is.

@@ -3,9 +3,10 @@
 //! Every frontend has all of them, so the newest copy wins. Copies arrive concurrently, in parts, and may break off.
 //! They are therefore sorted, and each item is taken from the newest copy that has reached its position.
 
-use super::handover::{credited, is_certain};
+use super::handover::{credited, is_certain, is_later_release};
 use crate::machine::outcome::Applied;
 use crate::machine::rules::changes::record_lease_change;
+use crate::machine::rules::deadlines::fixed::earlier_bindings_expiry;
 use crate::machine::rules::hosts::edit::{put_host, remove_hosts};
 use crate::machine::rules::hosts::transfer::HostWriter;
 use crate::machine::rules::time_shift::TimeShift;
@@ -243,9 +244,12 @@ impl HostMerge<'_> {
                 .lease
                 .as_ref()
                 .is_some_and(|kept| kept.state == LeaseState::Active);
-        if let Some(lease) =
-            lease.filter(|lease| !is_current || is_newest && lease.state == LeaseState::Active)
-        {
+        let replaces = |lease: &Lease| match &shared.lease {
+            Some(kept) if is_ended_by(cluster, kept, lease) => true,
+            Some(kept) if is_ended_by(cluster, lease, kept) => false,
+            _ => !is_current || is_newest && lease.state == LeaseState::Active,
+        };
+        if let Some(lease) = lease.filter(replaces) {
             shared.lease = Some(Arc::new(lease));
         }
 
@@ -288,6 +292,13 @@ impl HostMerge<'_> {
             record.shared.since
         };
 
+        // As for pool leases, this tells a handed-over lease from a restored one.
+        let others_version = if self.writer.cluster.format.orders_handed_over_releases() {
+            self.writer.cluster.applied
+        } else {
+            LogIndex(0)
+        };
+
         Lease {
             prefix: record.shared.prefix,
             binding: BindingKey {
@@ -302,11 +313,21 @@ impl HostMerge<'_> {
             client_last_contact: self.shift.apply(old.client_last_contact).min(now),
             epoch: Epoch::NONE,
             version: self.writer.cluster.applied,
-            others_version: LogIndex(0),
+            others_version,
             created,
             ..old.clone()
         }
     }
+}
+
+/// Whether one handed-over copy of a fixed lease shows the Release that the other has missed.
+fn is_ended_by(cluster: &Cluster, active: &Lease, released: &Lease) -> bool {
+    let is_handed_over = |lease: &Lease| lease.others_version > LogIndex(0);
+
+    is_handed_over(active)
+        && is_handed_over(released)
+        && is_later_release(cluster, released, active)
+        && earlier_bindings_expiry(cluster, active) <= cluster.time
 }
 
 /// Restricts a reservation to the line that its handed-over copy names, if any.

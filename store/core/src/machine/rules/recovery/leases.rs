@@ -1,6 +1,6 @@
 //! Records leases that frontends hand over after a restore (`handover`).
 
-use super::handover::{credited, is_certain};
+use super::handover::{credited, is_certain, is_later_release};
 use crate::machine::outcome::{Applied, Audience};
 use crate::machine::rules::leases::conflicts::record_two_clients;
 use crate::machine::rules::leases::promise::{
@@ -26,7 +26,7 @@ const FREED_MAX: usize = 16_384;
 const SCAN_MAX: usize = 16;
 
 /// Partners convert the same expiry to slightly different times. The safety margin covers the difference.
-const SHIFT_TOLERANCE: Duration = Duration::from_secs(1);
+pub(super) const SHIFT_TOLERANCE: Duration = Duration::from_secs(1);
 
 /// Records the leases of one part. Returns spans that cover those that may be in use but could not be recorded.
 pub(crate) fn record_all(
@@ -198,6 +198,9 @@ fn record(
 
         if known.binding == lease.binding && known.state == lease.state {
             keep_known_times(cluster, &mut lease, known);
+        } else if is_later_release(cluster, &lease, known) {
+            // R3: the partner may already be extending the lease on the strength of this time.
+            lease.acked_until = lease.acked_until.max(known.acked_until);
         }
     } else {
         // Any overlapping records have another prefix length.
@@ -264,10 +267,14 @@ fn replaces(cluster: &Cluster, new: &Lease, known: &Lease, is_news: bool) -> boo
     } else if is_certain(cluster, known) && !is_released_by_predecessor(cluster, known, new) {
         let is_handed_over = known.epoch.is_none() && known.created == LogIndex(0);
         let adds = match known.state {
-            LeaseState::Active => is_same_client && (is_later || is_declined),
+            LeaseState::Active => {
+                is_same_client && (is_later || is_declined) || is_later_release(cluster, new, known)
+            }
             // The client released it at one partner, and may since have got it back from the other.
             LeaseState::Released => {
-                new.state == LeaseState::Active && cluster.format.releases_prove_nothing()
+                new.state == LeaseState::Active
+                    && cluster.format.releases_prove_nothing()
+                    && !is_later_release(cluster, known, new)
             }
             // A complete handover ended it, and a frontend that nobody knew of has appeared since.
             LeaseState::Reset => true,
