@@ -139,13 +139,14 @@ impl Outbox {
 
     /// The replies in commit order.
     pub fn iter(&self) -> impl Iterator<Item = (&[u8], &ReplyPath)> {
-        self.slots[..self.len]
-            .iter()
-            .map(|reply| (reply.bytes.as_slice(), &reply.path))
+        self.iter_from(0)
     }
 
     pub(super) fn iter_from(&self, position: usize) -> impl Iterator<Item = (&[u8], &ReplyPath)> {
-        self.iter().skip(position)
+        let replies = self.slots.get(position..self.len).unwrap_or_default();
+        replies
+            .iter()
+            .map(|reply| (reply.bytes.as_slice(), &reply.path))
     }
 
     /// Drops all replies and shrinks oversized buffers.
