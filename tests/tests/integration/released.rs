@@ -80,7 +80,16 @@ fn parse_gzip(file: &Path) -> Value {
 /// The output recorded when the files were created, with each value where this version has it.
 fn expected(version: &Path, name: &str) -> Value {
     let printed = parse_gzip(&version.join(format!("expected/{name}.json.gz")));
-    recorded::translate(name, printed)
+    let mut expected = recorded::translate(name, printed);
+
+    // The status of 0.5.0 counts a pool lease that a fixed lease has replaced. Its list of leases does not.
+    if name == "status" {
+        let listed = parse_gzip(&version.join("expected/leases.json.gz"));
+        let is_counted = |lease: &&Value| lease["state"] == "ACTIVE" && lease["fixed"] != true;
+        let active = listed.as_array().unwrap().iter().filter(is_counted);
+        expected["leases"]["ACTIVE"] = active.count().into();
+    }
+    expected
 }
 
 /// The output of a command, with the stored facts that only the gRPC API has.
