@@ -47,7 +47,7 @@ pub(super) async fn until_restart_is_safe(
                 let message = format!(
                     "A restart is still not safe after {}: {}\nSee `leasehold status --check`.",
                     format_duration(limit),
-                    output::sanitize_lines(&obstacle.to_string())
+                    output::sanitize_lines(obstacle.to_string())
                 );
                 return Err(Failure::new(ExitKind::NeedsAttention, message));
             }

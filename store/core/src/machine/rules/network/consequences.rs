@@ -6,7 +6,6 @@
 //! that move because another restricted pool admits them.
 
 use crate::machine::tables::{Cluster, LeaseTable, PoolState, PoolTable, ReservationTable};
-use hashbrown::{HashMap, HashSet};
 use leasehold_model::host::Host;
 use leasehold_model::network::{Network, resolved_hosts};
 use leasehold_model::pool::Pool;
@@ -26,7 +25,7 @@ struct NewPool<'w> {
 }
 
 /// By link, kind and length, in the order of addresses.
-type NewPools<'w> = HashMap<(LinkId, IaKind, u8), Vec<NewPool<'w>>>;
+type NewPools<'w> = BTreeMap<(LinkId, IaKind, u8), Vec<NewPool<'w>>>;
 
 /// Pools that are compared in one step.
 const POOLS_PER_STEP: usize = 2048;
@@ -36,7 +35,7 @@ pub struct Preview<'w> {
     offers: NewPools<'w>,
     same_classes: BTreeSet<&'w str>,
     /// The links and kinds of leases that get their first pool that is open to every new client.
-    newly_open: HashSet<(LinkId, IaKind)>,
+    newly_open: BTreeSet<(LinkId, IaKind)>,
     /// The hosts in the new file and the renumbered ones, until the first step has counted their leases.
     hosts: Vec<v1::Host>,
     reserved: BTreeMap<PoolId, u64>,
@@ -280,7 +279,7 @@ fn active_between(
 }
 
 /// The links and kinds of leases that have a pool open to every new client.
-fn open_pools(network: &Network) -> HashSet<(LinkId, IaKind)> {
+fn open_pools(network: &Network) -> BTreeSet<(LinkId, IaKind)> {
     let pools = network.pools.iter();
     let open = pools.filter(|pool| pool.classes.is_empty() && !pool.renew_only);
     open.map(|pool| (pool.link, pool.kind)).collect()
