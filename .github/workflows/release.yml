@@ -59,7 +59,7 @@ jobs:
           name: leasehold-${{ github.ref_name }}
           path: dist
       - run: make image
-      - run: sha256sum leasehold-*-image.tgz >>SHA256SUMS
+      - run: sha256sum leasehold-*-image.tar >>SHA256SUMS
         working-directory: dist
       - uses: actions/upload-artifact@v4
         with:

@@ -7,8 +7,8 @@ tarball=$(find dist -maxdepth 1 -name 'leasehold-*.tar.gz' 2>/dev/null | sort -V
 
 docker build -f deploy/container/Containerfile -t localhost/leasehold . >&2
 
-# The Containerfile would take a name that ends in .tar.gz for a tarball.
-file=${tarball%.tar.gz}-image.tgz
-docker save localhost/leasehold | gzip --no-name >"$file.new"
+# Not compressed, because Debian 12's Podman fails to load that.
+file=${tarball%.tar.gz}-image.tar
+docker save localhost/leasehold >"$file.new"
 mv "$file.new" "$file"
 echo "$PWD/$file"

@@ -87,7 +87,7 @@ part_container() {
     mount -t tmpfs none /dev/shm
     start_podman
     page here getting-started Containers 1
-    check "the saved image loads" podman load --input "$here"/dist/leasehold-*-image.tgz
+    check "the saved image loads" podman load --input "$here"/dist/leasehold-*-image.tar
     within 60 "fe-a is unhealthy without a network configuration" is_unhealthy fe-a
     here=$here/deploy/container page here getting-started Containers 2
     for name in store-1 store-2 store-3 fe-a fe-b; do within 60 "$name is healthy" is_healthy $name; done
