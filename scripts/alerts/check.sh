@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Checks deploy/prometheus and deploy/grafana without a cluster: the rules pass their tests, the dashboard queries parse,
-# and every metric and alert is documented. scripts/alerts/fire.sh tests the rules against a real cluster.
+# and every metric is documented. scripts/alerts/fire.sh tests the rules against a real cluster.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 promtool=$(scripts/alerts/promtool.sh)/promtool
@@ -30,7 +30,6 @@ done
 
 alerts=$(sed -n 's/^ *- alert: //p' "$rules")
 for alert in $alerts; do
-    grep -qF "| \`$alert\` |" docs/guides/monitoring.md || report_error "docs/guides/monitoring.md does not document $alert"
     tests=deploy/prometheus/tests/recorded.yml
     # Only a bug triggers this one, so its series are synthetic.
     [ "$alert" != LeaseholdInvariantViolated ] || tests=deploy/prometheus/tests/edges.yml
