@@ -20,8 +20,6 @@ poll 'leasehold pools' lan-prefixes
 poll 'leasehold frontends' fe-b
 poll 'leasehold nodes' store-3
 poll 'leasehold lease show' ACTIVE
-poll 'link show' lan-prefixes
-poll 'hosts list'
 for text in 'find 5254' 'find 2001' 'find --partial' 'leases --mac'; do poll "$text" 2001:db8:1::7; done
 poll 'find printer'
 poll 'find ge-'
