@@ -36,7 +36,7 @@ pub(crate) enum FrontendAction {
     /// Waits until the frontend has returned its ranges and reported its leases. You can then stop it. The
     /// command fails unless another frontend is serving each of its links.
     ///
-    /// Make the same change in your network file, or the next `network apply` will undo it.
+    /// Make the same change in your network file, or `network apply` will refuse the file.
     Retire {
         /// Frontend name.
         frontend: String,
