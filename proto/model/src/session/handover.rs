@@ -69,7 +69,7 @@ pub struct HandoverHeader {
 /// Promises that the store waits for but that frontends cannot see. Frontends keep this for a handover.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Unseen {
-    /// The end of the wait after a restore.
+    /// The end of the wait after a restore, or of the one that a reported loss of data would need.
     pub old_promises_until: ClusterTime,
     /// The largest sum of autonomy and MCLT that any session may still be using.
     pub lead: Duration,

@@ -419,6 +419,32 @@ fn sessions_of_another_cluster_prove_nothing_but_their_clients_renew() {
 
 // Covers R11.
 #[test]
+fn sessions_of_a_cluster_that_knew_of_lost_data_prove_nothing() {
+    let mut pair = Pair::serving(network(64, 0), &BOTH);
+    let clients = obtain(&mut pair, 0..4);
+    pair.bootstrap_again();
+    pair.configure(network(64, 0));
+    pair.run_until("the report", |pair| !pair.machine.data_loss().is_empty());
+
+    // The new processes know only the empty cluster, which is then lost too.
+    for name in BOTH {
+        pair.crash(name);
+        pair.start(name);
+    }
+    pair.advance(TIMEOUT);
+    let options = RestoreOptions {
+        predecessors: vec![pair.machine.cluster_id()],
+        ..Default::default()
+    };
+    pair.restore(OldRows::default(), options);
+    pair.advance(TIMEOUT);
+
+    assert!(pair.machine.network().is_some());
+    assert_eq!(fill(&mut pair, &clients), 0);
+}
+
+// Covers R11.
+#[test]
 fn without_survivors_the_first_network_determines_the_wait() {
     let mut pair = Pair::new(network(64, 0));
     restore(&mut pair, OldRows::default());

@@ -430,7 +430,7 @@ impl Machine {
         let outcome = BatchOutcome {
             unix_ms: self.cluster.unix_ms,
             sequence: batch.sequence,
-            unseen: old_promises::unseen(&self.cluster, &self.pools),
+            unseen: old_promises::unseen(&self.cluster, &self.pools, &self.reservations),
             stamp: self.cluster.time,
             extended,
             refused,

@@ -120,15 +120,35 @@ fn has_unseen_limits(cluster: &Cluster, state: &PoolState) -> bool {
         || state.worst_case_limits() != PromiseLimits::of(&state.pool)
 }
 
+/// When the promises that this cluster has lost will have ended at the latest. Zero if it knows of no loss.
+fn lost_promises_end(
+    cluster: &Cluster,
+    pools: &PoolTable,
+    reservations: &ReservationTable,
+) -> ClusterTime {
+    let records = cluster.data_loss.records().iter();
+    let Some(reported) = records.map(|record| record.session.wait).max() else {
+        return ClusterTime::ZERO;
+    };
+
+    // A restarted frontend no longer knows the lifetimes in its last network.
+    cluster.time + reported.max(longest_promise(cluster, pools, reservations))
+}
+
 /// What a successor of this cluster would have to wait for, but could not learn from the frontends'
 /// other state.
-pub(crate) fn unseen(cluster: &Cluster, pools: &PoolTable) -> Unseen {
+pub(crate) fn unseen(
+    cluster: &Cluster,
+    pools: &PoolTable,
+    reservations: &ReservationTable,
+) -> Unseen {
     let limits = pools
         .with_distinct_limits()
         .filter(|state| has_unseen_limits(cluster, state))
         .map(PoolState::worst_case_limits);
+    let lost = lost_promises_end(cluster, pools, reservations);
     Unseen {
-        old_promises_until: cluster.old_promises_until,
+        old_promises_until: cluster.old_promises_until.max(lost),
         lead: limits
             .map(|limits| limits.autonomy.saturating_add(limits.mclt))
             .max()
