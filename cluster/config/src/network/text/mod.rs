@@ -7,6 +7,7 @@ mod options;
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 
+use leasehold_model::network::difference::without_lists;
 use leasehold_model::network::keys::{LIFETIMES, LIMITS, SERVER, TIMING};
 use leasehold_model::network::{Network, fill_implicit_defaults};
 use leasehold_model::options::Dictionary;
@@ -18,17 +19,26 @@ use super::keys::KeyValues;
 use items::{AutoText, ClassText, LinkText, PoolText, RelationshipText, host};
 use options::OptionsText;
 
-/// The same as [`network_toml`], as a value. The items in `same` have only their names.
+/// The same as [`network_toml`], as a value. The items in `same` have only their names, or are left out.
 pub(super) fn network_table(network: &Network, same: &SameItems<'_>) -> toml::Table {
     // Every value has a TOML form.
     toml::Table::try_from(text(network, same)).unwrap_or_default()
 }
 
-/// The names of the links and pools that have the same text in two networks.
+/// The links and pools that have the same text in two networks.
 #[derive(Default)]
 pub(super) struct SameItems<'n> {
-    links: HashSet<&'n str>,
-    pools: HashSet<&'n str>,
+    links: Same<'n>,
+    pools: Same<'n>,
+}
+
+#[derive(Default)]
+struct Same<'n> {
+    /// The number of items at the start and at the end of both lists. They do not affect the order of the rest.
+    start: usize,
+    end: usize,
+    /// The names of the others.
+    names: HashSet<&'n str>,
 }
 
 impl<'n> SameItems<'n> {
@@ -40,7 +50,7 @@ impl<'n> SameItems<'n> {
         }
 
         Self {
-            links: same_names(
+            links: Same::of(
                 &old.links,
                 &new.links,
                 |link| &link.name,
@@ -49,7 +59,7 @@ impl<'n> SameItems<'n> {
                     ..link.clone()
                 },
             ),
-            pools: same_names(
+            pools: Same::of(
                 &old.pools,
                 &new.pools,
                 |pool| &pool.name,
@@ -62,19 +72,36 @@ impl<'n> SameItems<'n> {
     }
 }
 
-fn same_names<'n, T: PartialEq>(
-    old: &'n [T],
-    new: &'n [T],
-    name_of: fn(&T) -> &str,
-    without_id: fn(&T) -> T,
-) -> HashSet<&'n str> {
-    let by_name: HashMap<&str, &T> = old.iter().map(|item| (name_of(item), item)).collect();
-    let is_same = |item: &&T| {
-        by_name
-            .get(name_of(item))
-            .is_some_and(|old| without_id(old) == without_id(item))
-    };
-    new.iter().filter(is_same).map(name_of).collect()
+impl<'n> Same<'n> {
+    fn of<T: PartialEq>(
+        old: &'n [T],
+        new: &'n [T],
+        name_of: fn(&T) -> &str,
+        without_id: fn(&T) -> T,
+    ) -> Self {
+        let is_same = |(old, new): &(&T, &T)| without_id(old) == without_id(new);
+        let start = old.iter().zip(new).take_while(is_same).count();
+        let from_end = old[start..].iter().rev().zip(new[start..].iter().rev());
+        let mut same = Self {
+            start,
+            end: from_end.take_while(is_same).count(),
+            names: HashSet::new(),
+        };
+
+        let old = same.middle(old).iter();
+        let by_name: HashMap<&str, &T> = old.map(|item| (name_of(item), item)).collect();
+        for item in same.middle(new) {
+            let old = by_name.get(name_of(item));
+            if old.is_some_and(|old| is_same(&(old, item))) {
+                same.names.insert(name_of(item));
+            }
+        }
+        same
+    }
+
+    fn middle<'i, T>(&self, items: &'i [T]) -> &'i [T] {
+        &items[self.start..items.len() - self.end]
+    }
 }
 
 #[derive(Serialize)]
@@ -164,15 +191,24 @@ struct ServerText {
 }
 
 fn text(network: &Network, same: &SameItems<'_>) -> NetworkText {
-    let mut wire = network.to_wire().clone();
+    let whole = network.to_wire();
+    let mut wire = v1::Network {
+        links: same.links.middle(&whole.links).to_vec(),
+        pools: same.pools.middle(&whole.pools).to_vec(),
+        hosts: whole.hosts.clone(),
+        relationships: whole.relationships.clone(),
+        ..without_lists(whole)
+    };
     // A stored configuration may omit some defaults.
     fill_implicit_defaults(&mut wire);
     // A checked network has no invalid definition.
     let dictionary = Dictionary::new(&wire.definitions).unwrap_or_default();
 
     // Both forms have their items in the same order.
-    let links = network.links.iter().zip(std::mem::take(&mut wire.links));
-    let pools = network.pools.iter().zip(std::mem::take(&mut wire.pools));
+    let links = same.links.middle(&network.links).iter();
+    let links = links.zip(std::mem::take(&mut wire.links));
+    let pools = same.pools.middle(&network.pools).iter();
+    let pools = pools.zip(std::mem::take(&mut wire.pools));
     NetworkText {
         timing: KeyValues::new(TIMING, &mut wire.timing.unwrap_or_default()),
         server: ServerText {
@@ -199,14 +235,14 @@ fn text(network: &Network, same: &SameItems<'_>) -> NetworkText {
             .collect(),
         link: links
             .map(|(link, wire)| {
-                ItemText::new(&link.name, &same.links, || {
+                ItemText::new(&link.name, &same.links.names, || {
                     LinkText::new(&dictionary, network, link, wire)
                 })
             })
             .collect(),
         pool: pools
             .map(|(pool, wire)| {
-                ItemText::new(&pool.name, &same.pools, || {
+                ItemText::new(&pool.name, &same.pools.names, || {
                     PoolText::new(&dictionary, pool, wire)
                 })
             })
