@@ -6,7 +6,7 @@ use leasehold_proto::v1;
 use prost::Message;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-#[ignore = "suite: system"]
+#[ignore = "suite: failures"]
 async fn a_configuration_of_15_mib_is_applied_shown_and_reaches_frontends() {
     let cluster = Cluster::start(None).await;
     let mut large = network();

@@ -155,6 +155,7 @@ fn items(api: &Client, route: &str) -> Value {
 }
 
 #[test]
+#[ignore = "suite: interop"]
 fn commands_print_the_objects_of_their_routes() {
     let mut site = Recorded::open();
     lists_agree(&mut site);

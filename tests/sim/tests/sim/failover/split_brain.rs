@@ -242,6 +242,7 @@ fn run(seed: u64) -> usize {
 }
 
 #[test]
+#[ignore = "suite: simulation"]
 fn a_restore_lists_the_duplicates_and_ends_them() {
     assert!((0..8).map(run).sum::<usize>() > 0);
 }
