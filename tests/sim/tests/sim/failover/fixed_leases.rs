@@ -330,6 +330,55 @@ fn a_router_keeps_its_prefix_until_the_enlarged_one_is_free() {
     }
 }
 
+/// Reserves the pool lease of router 1 for it, and enlarges that reservation at once.
+fn reserve_and_enlarge(pair: &mut Pair, first: &mut Client, renews_between: bool) -> Prefix {
+    let small = first.lease().unwrap();
+    let large = Prefix::containing(small.bits(), 56).expect("a valid length");
+
+    put(pair, with_prefix(host_of(first), small));
+    if renews_between {
+        assert_renews(pair, first);
+    }
+    put(pair, with_prefix(host_of(first), large));
+    large
+}
+
+// Covers R10.
+#[test]
+fn a_router_keeps_a_prefix_that_was_just_reserved_until_the_enlarged_one_is_free() {
+    for renews_between in [false, true] {
+        let mut pair = Pair::serving(network(0, 16), &BOTH);
+        let mut first = router(1, "p1");
+        let small = boot(&mut pair, &mut first);
+        let mut neighbour = router(2, "p2");
+        boot(&mut pair, &mut neighbour);
+        let large = reserve_and_enlarge(&mut pair, &mut first, renews_between);
+
+        for _ in 0..2 {
+            let reply = first.exchange(&mut pair, msg::RENEW, TIMEOUT).unwrap();
+            assert_eq!(reply.leases, [(small, 600)]);
+            pair.idle(secs(10));
+        }
+
+        // The neighbour's lease expires.
+        pair.idle(secs(80));
+        let reply = first.exchange(&mut pair, msg::RENEW, TIMEOUT).unwrap();
+        assert_eq!(reply.leases, [(large, 600), (small, 0)]);
+    }
+}
+
+// Covers R10.
+#[test]
+fn an_enlarged_prefix_does_not_wait_for_its_own_routers_pool_lease() {
+    let mut pair = Pair::serving(network(0, 16), &BOTH);
+    let mut first = router(1, "p1");
+    let small = boot(&mut pair, &mut first);
+    let large = reserve_and_enlarge(&mut pair, &mut first, true);
+
+    let reply = first.exchange(&mut pair, msg::RENEW, TIMEOUT).unwrap();
+    assert_eq!(reply.leases, [(large, 600), (small, 0)]);
+}
+
 // Covers R10.
 #[test]
 fn an_enlargement_can_be_undone_while_it_waits() {

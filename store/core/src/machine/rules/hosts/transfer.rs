@@ -98,9 +98,11 @@ impl HostWriter<'_> {
     /// Whether a host's leased prefix has been enlarged. It then stays the host's until the larger one is free.
     fn may_keep(&self, host: &Host, prefix: Prefix) -> bool {
         let is_leased = self.reservations.get(&prefix).is_some_and(|record| {
-            let lease = record.shared.lease.as_ref();
-            record.wait.is_none()
-                && record.shared.host.as_ref() == Some(&host.key)
+            let shared = &record.shared;
+            // A lease that was reserved for its client stays in its pool until the next renewal.
+            let lease = shared.lease.clone().or_else(|| self.leases.get(&prefix));
+            shared.access != Access::Nobody
+                && shared.host.as_ref() == Some(&host.key)
                 && lease.is_some_and(|lease| lease.state == LeaseState::Active)
         });
 
@@ -129,9 +131,12 @@ impl HostWriter<'_> {
         };
 
         let kept: Vec<Prefix> = self.kept_within(record.shared.prefix, key).collect();
-        let is_kept = |obstacle: Obstacle<'_>| {
-            kept.iter()
-                .any(|prefix| obstacle == Obstacle::Reservation(*prefix))
+        let is_kept = |obstacle: Obstacle<'_>| match obstacle {
+            Obstacle::Reservation(prefix) => kept.contains(&prefix),
+            Obstacle::Lease(lease) => {
+                lease.state == LeaseState::Active && kept.contains(&lease.prefix)
+            }
+            Obstacle::Restore | Obstacle::Session { .. } => false,
         };
         if !kept.is_empty() && self.obstacles().all(record, is_kept) {
             kept
@@ -140,8 +145,8 @@ impl HostWriter<'_> {
         }
     }
 
-    /// Ends the kept reservations that a waiting one no longer needs. That is the waiting one itself, if it is kept:
-    /// it could not start again within the larger one.
+    /// Ends the kept reservations that a waiting one no longer needs. That is the waiting one itself, if it is kept
+    /// and has been stopped: it could not start again within the larger one.
     fn end_kept(&mut self, waiting: Prefix, out: &mut Applied) {
         let Some(record) = self.reservations.get(&waiting) else {
             return;
@@ -155,10 +160,11 @@ impl HostWriter<'_> {
             return;
         };
 
-        let is_kept = self.cluster.format.keeps_prefix_until_enlarged()
+        let has_stopped = self.cluster.format.keeps_prefix_until_enlarged()
+            && record.shared.access == Access::Nobody
             && host_with(self.cluster, self.hosts, key)
                 .is_some_and(|host| !host.fixed.contains(&waiting));
-        let ending = if is_kept {
+        let ending = if has_stopped {
             vec![waiting]
         } else {
             self.kept_to_end(record)
