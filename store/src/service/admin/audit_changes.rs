@@ -97,12 +97,28 @@ fn of_version(replica: &SharedReplica, before: Option<&ActiveNetwork>, version: 
 
 fn network_changes(old: &v1::Network, new: &v1::Network) -> Vec<String> {
     let mut changes = Vec::new();
+    match (&old.auto, &new.auto) {
+        (None, Some(_)) => changes.push("[auto] added".to_owned()),
+        (Some(_), None) => changes.push("[auto] removed".to_owned()),
+        _ => {}
+    }
+
     macro_rules! compare {
         ($($kind:literal: $list:ident),+) => {
             $(changes.extend(list_changes($kind, &old.$list, &new.$list, |item| &item.name));)+
         };
     }
-    compare!("link": links, "pool": pools, "host": hosts, "class": classes, "zone": zones, "relationship": relationships);
+    compare!("link": links, "pool": pools, "host": hosts, "class": classes, "zone": zones);
+
+    // A pool that moves to another relationship is listed itself.
+    let [old_servers, new_servers] =
+        [old, new].map(|it| difference::without_lists(it).relationships);
+    changes.extend(list_changes(
+        "relationship",
+        &old_servers,
+        &new_servers,
+        |it| &it.name,
+    ));
 
     if old.options != new.options {
         changes.push("options changed".to_owned());
