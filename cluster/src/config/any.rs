@@ -147,7 +147,7 @@ fn detect_kind(mut root: Table<'_>, problems: &Problems<'_>) -> Option<Kind> {
                     0,
                     "",
                     "unknown file type: expected [store] or [frontend] (node file), [admin] (admin \
-                     profile) or [[link]] (network file)",
+                     profile) or [[link]] (network file). To check an included file, name the file that includes it",
                 ),
             }
         }

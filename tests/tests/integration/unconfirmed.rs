@@ -150,7 +150,10 @@ fn restore_routers() -> (LocalCluster, tempfile::TempDir) {
         });
     }
     until(&mut cluster, "the fixed leases", |cluster| {
-        check_contains(printed(cluster, &["status"]), "6 in use, 0 pending")
+        check_contains(
+            printed(cluster, &["status"]),
+            "6 with a fixed lease, 0 pending",
+        )
     });
 
     let backup = dir.path().join("site.backup");

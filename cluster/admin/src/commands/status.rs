@@ -96,7 +96,9 @@ fn format_fields(status: &v1::StatusAnswer, wide: bool) -> String {
         } = status;
         fields.add_row([
             "reservations".to_owned(),
-            format!("{reservations} ({fixed_leases} in use, {reservations_waiting} pending)"),
+            format!(
+                "{reservations} ({fixed_leases} with a fixed lease, {reservations_waiting} pending)"
+            ),
         ]);
     }
     if status.unconfirmed_leases > 0 || status.unconfirmed_reservations > 0 {

@@ -83,12 +83,16 @@ pub fn line(wait: &v1::WaitInfo) -> String {
         line += &format!(": waiting for {}", reasons.join(", and for "));
     }
 
-    if wait
+    let leases = wait
         .obstacles
         .iter()
-        .any(|obstacle| obstacle.kind == "lease")
-    {
-        line += ". If that client has left permanently, run `leasehold lease free` on its lease \
+        .filter(|it| it.kind == "lease")
+        .count();
+    if leases > 1 {
+        line += &format!(". There may be more; `leasehold find {reserved}` lists the leases");
+    }
+    if leases > 0 {
+        line += ". If such a client has left permanently, run `leasehold lease free` on its lease \
                  (this risks a duplicate assignment if the lease is still in use)";
     }
     if let Some(duid) = holder {

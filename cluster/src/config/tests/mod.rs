@@ -313,7 +313,7 @@ fn missing_bracket_is_reported_on_its_line() {
 fn file_kind_is_detected_from_keys() {
     assert_eq!(
         errors("[other]\n"),
-        "etc/leasehold.toml:1: unknown file type: expected [store] or [frontend] (node file), [admin] (admin profile) or [[link]] (network file)"
+        "etc/leasehold.toml:1: unknown file type: expected [store] or [frontend] (node file), [admin] (admin profile) or [[link]] (network file). To check an included file, name the file that includes it"
     );
     assert!(errors("[store]\n[frontend]\n").contains("mixed file types"));
     assert!(errors("[store\n").starts_with("etc/leasehold.toml:1: invalid TOML: "));

@@ -78,10 +78,11 @@ pub(super) fn of_remove(replica: &SharedReplica, request: &v1::RemoveHostsReques
         {
             refused.insert(at, refusal);
         } else if request.refuse_lease_loss
-            && let Some((_, loss)) =
-                lease_loss::displaced(machine, old.into_iter(), std::iter::empty()).next()
+            && let Some(why) = lease_loss_reason(
+                lease_loss::displaced(machine, old.into_iter(), std::iter::empty())
+                    .map(|(_, loss)| loss),
+            )
         {
-            let why = lease_loss_reason(&loss);
             refused.insert(at, HostResult::refused(HostRefusal::LeaseLoss, why));
         }
     }
@@ -113,8 +114,21 @@ fn modified(machine: &Machine, name: &str, digest: &[u8]) -> Option<HostResult> 
     Some(HostResult::refused(HostRefusal::Modified, why))
 }
 
-fn lease_loss_reason(loss: &str) -> String {
-    format!("{loss}; use --allow-lease-loss if this is intended")
+/// Names the first loss and counts the others. `None` if there is none.
+fn lease_loss_reason(mut losses: impl Iterator<Item = String>) -> Option<String> {
+    // A short prefix may overlap very many leases.
+    const COUNTED_MAX: usize = 1000;
+
+    let first = losses.next()?;
+    let others = match losses.take(COUNTED_MAX).count() {
+        0 => String::new(),
+        1 => ", and one more lease would end".to_owned(),
+        COUNTED_MAX => format!(", and at least {COUNTED_MAX} more leases would end"),
+        count => format!(", and {count} more leases would end"),
+    };
+    Some(format!(
+        "{first}{others}; use --allow-lease-loss if this is intended"
+    ))
 }
 
 /// The reason for rejecting each host that would take a lease from a client, by position in the request.
@@ -143,10 +157,9 @@ fn lease_losses(machine: &Machine, request: &v1::PutHostsRequest) -> BTreeMap<us
         .unwrap_or_default();
 
     let refusal = |new: &Host| {
-        let (_, loss) =
-            lease_loss::displaced(machine, old(&new.name).into_iter(), std::iter::once(new))
-                .next()?;
-        Some(lease_loss_reason(&loss))
+        let old = old(&new.name).into_iter();
+        let displaced = lease_loss::displaced(machine, old, std::iter::once(new));
+        lease_loss_reason(displaced.map(|(_, loss)| loss))
     };
     positions
         .into_iter()
@@ -170,13 +183,15 @@ fn joint_lease_losses(machine: &Machine, request: &v1::PutHostsRequest) -> BTree
     let old = positions.keys().filter_map(|name| machine.host_named(name));
     let new = network.check_hosts(&request.hosts);
 
-    let mut losses = BTreeMap::new();
+    let mut losses: BTreeMap<usize, Vec<String>> = BTreeMap::new();
     for (host, loss) in lease_loss::displaced(machine, old.map(Arc::as_ref), new.iter().flatten()) {
         if let Some(at) = positions.get(host.name.as_str()) {
-            losses.insert(*at, lease_loss_reason(&loss));
+            losses.entry(*at).or_default().push(loss);
         }
     }
-    losses
+
+    let reason = |(at, all): (usize, Vec<String>)| Some((at, lease_loss_reason(all.into_iter())?));
+    losses.into_iter().filter_map(reason).collect()
 }
 
 /// The reason for rejecting each host whose line has several active clients, by position in the request.

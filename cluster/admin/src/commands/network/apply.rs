@@ -189,16 +189,19 @@ async fn attempt(
 
 /// Why the plan must not be applied, and what to do about it.
 fn refusal(plan: &Plan, options: &ApplyOptions) -> Option<String> {
+    let mut reasons = Vec::new();
     if !plan.change.undone.is_empty() {
-        return Some(format!(
+        reasons.push(format!(
             "the file would undo these edits:\n  {}\nTo keep them, fetch the network with `leasehold network show \
              --source --dir DIR` and make your change there. To overwrite them, add --expected-version {}",
             plan.change.undone.join("\n  "),
             plan.change.based_on
         ));
     }
+    if plan.takes_leases && options.lease_loss.is_refused() {
+        let reason = "clients would lose their leases; add --allow-lease-loss if this is intended";
+        reasons.push(reason.to_owned());
+    }
 
-    (plan.takes_leases && options.lease_loss.is_refused()).then(|| {
-        "clients would lose their leases; add --allow-lease-loss if this is intended".to_owned()
-    })
+    (!reasons.is_empty()).then(|| reasons.join("\nAlso, "))
 }
