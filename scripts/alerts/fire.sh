@@ -204,7 +204,9 @@ crashes() {
     expect NoLeader
     cause "all store nodes start with empty disks" DataLost
     stop KILL "$last"
+    # Nodes that remember their first cluster wait for `recover`, which is the NoLeader alert.
     find store-{1,2,3} -mindepth 1 -delete
+    rm pki/bootstrapped
     for name in store-{1,2,3}; do start "$name"; done
     expect DataLost
     cause "both frontends are killed" NoFrontendReady
