@@ -62,7 +62,7 @@ pub(super) struct Subscribers {
     inherited: BTreeMap<Prefix, Device>,
 }
 
-/// The time since a client was heard. Only a snapshot has `silent_ms`.
+/// The time since a client was heard. Nodes of the previous release send only `silent_secs`.
 pub(super) fn silence(lease: &HeldLease) -> Duration {
     Duration::from_secs(lease.silent_secs.into()).max(Duration::from_millis(lease.silent_ms))
 }
@@ -191,9 +191,16 @@ impl Subscribers {
 
             let subscriber = self.by_interface.entry(name.to_owned()).or_default();
             subscriber.device = device_of(name);
+            // An older contact shows the session only if the interface is older still.
+            let shows_session = || {
+                let session = subscriber.device.filter(|device| device.is_point_to_point);
+                silence(lease) <= RECENT
+                    || session
+                        .and_then(&uptime_of)
+                        .is_some_and(|uptime| silence(lease) + CLOCK_TOLERANCE < uptime)
+            };
             let heard = match before {
-                // The client was not heard recently, so this change does not show which session it is in.
-                Some((old_name, old)) if old_name == name && silence(lease) > RECENT => Heard {
+                Some((old_name, old)) if old_name == name && !shows_session() => Heard {
                     lease: lease.clone(),
                     ..old
                 },

@@ -315,3 +315,21 @@ fn neither_a_store_outage_nor_rounding_hides_an_earlier_session() {
         assert_eq!(router.routes().len(), usize::from(is_routed), "{silent_ms}");
     }
 }
+
+#[test]
+fn a_contact_that_is_reported_late_counts_for_the_session_in_which_it_was() {
+    for (silent_secs, is_routed) in [(UPTIME_SECS - 20, true), (UPTIME_SECS + 20, false)] {
+        let mut router = AccessRouter::new();
+        router.set_device("ppp0", Some(1), true);
+        router.dial(1, "ppp0");
+
+        router.set_device("ppp0", Some(2), true);
+        router.hear(HeldLease {
+            duid: vec![1],
+            server_interface: "ppp0".into(),
+            silent_ms: u64::from(silent_secs) * 1000,
+            ..lease(1, "")
+        });
+        assert_eq!(router.routes().len(), usize::from(is_routed));
+    }
+}

@@ -7,6 +7,13 @@ use std::sync::Arc;
 
 use leasehold_proto::v1::ClockReading;
 
+/// A contact at most this old is believed to have just happened, even after an outage.
+const RECENT_MS: u64 = 10_000;
+/// How far a connected frontend's bound on cluster time may be ahead.
+const AHEAD_MS: u64 = 500;
+/// How long frontends may take to reach a new leader.
+const RECONNECT_MS: u64 = 5000;
+
 /// Readings of both clocks, oldest first.
 #[derive(Clone, Debug, Default)]
 pub struct WallClock(Arc<[ClockReading]>);
@@ -80,19 +87,39 @@ impl WallClock {
     /// Returns `None` for "never", and if there is no reading.
     #[must_use]
     pub fn unix_ms(&self, at_ms: u64) -> Option<u64> {
-        let reading = self.0.get(self.position(at_ms))?;
-        reading
-            .unix_ms
-            .checked_add(at_ms)?
-            .checked_sub(reading.cluster_time_ms)
+        convert(self.0.get(self.position(at_ms))?, at_ms)
     }
 
-    /// The time that has really passed between two cluster times. A wall clock that was set back does not shorten it.
+    /// How long a client has been silent at cluster time `now_ms`, including outages. A wall clock that was set back
+    /// does not shorten it.
+    ///
+    /// A frontend keeps counting while cluster time pauses, so a contact during an outage has the same cluster time as
+    /// one after it. The earlier of the two is assumed, unless the later one would be recent.
     #[must_use]
-    pub fn elapsed_ms(&self, from_ms: u64, until_ms: u64) -> u64 {
-        let on_wall = self.unix_ms(from_ms).zip(self.unix_ms(until_ms));
-        let on_wall = on_wall.map_or(0, |(from, until)| until.saturating_sub(from));
-        on_wall.max(until_ms.saturating_sub(from_ms))
+    pub fn silence_ms(&self, contact_ms: u64, now_ms: u64) -> u64 {
+        let believed = now_ms.saturating_sub(RECENT_MS)..=now_ms.saturating_add(AHEAD_MS);
+        let contact = if believed.contains(&contact_ms) {
+            self.unix_ms(contact_ms)
+        } else {
+            self.earliest_unix_ms(contact_ms)
+        };
+
+        let on_wall = contact.zip(self.unix_ms(now_ms));
+        let on_wall = on_wall.map_or(0, |(contact, now)| now.saturating_sub(contact));
+        on_wall.max(now_ms.saturating_sub(contact_ms))
+    }
+
+    /// When a frontend that had missed the outages just before it would have reported this cluster time.
+    fn earliest_unix_ms(&self, at_ms: u64) -> Option<u64> {
+        let mut earliest = self.unix_ms(at_ms)?;
+        for [before, after] in self.0[..=self.position(at_ms)].array_windows().rev() {
+            let unpaused = convert(before, at_ms)?;
+            if unpaused > after.unix_ms.saturating_add(RECONNECT_MS) {
+                break;
+            }
+            earliest = earliest.min(unpaused);
+        }
+        Some(earliest)
     }
 
     /// The time in RFC 3339 format, or `None` for "never".
@@ -100,6 +127,11 @@ impl WallClock {
     pub fn text(&self, at_ms: u64) -> Option<String> {
         whole_seconds(self.unix_ms(at_ms)?)
     }
+}
+
+fn convert(reading: &ClockReading, at_ms: u64) -> Option<u64> {
+    let sum = reading.unix_ms.checked_add(at_ms)?;
+    sum.checked_sub(reading.cluster_time_ms)
 }
 
 pub(crate) fn whole_seconds(unix_ms: u64) -> Option<String> {
@@ -112,17 +144,34 @@ mod tests {
     use super::*;
 
     #[test]
-    fn elapsed_time_includes_outages() {
+    fn silence_includes_outages() {
         let readings = [(0, 1_000_000), (5000, 1_065_000), (9000, 500_000)];
         let clock = WallClock::from_iter(readings.map(|(cluster_time_ms, unix_ms)| ClockReading {
             cluster_time_ms,
             unix_ms,
         }));
 
-        assert_eq!(clock.elapsed_ms(1000, 4000), 3000);
-        assert_eq!(clock.elapsed_ms(4000, 6000), 62_000);
-        assert_eq!(clock.elapsed_ms(8000, 10_000), 2000);
-        assert_eq!(WallClock::default().elapsed_ms(1000, 4000), 3000);
+        assert_eq!(clock.silence_ms(1000, 4000), 3000);
+        assert_eq!(clock.silence_ms(4000, 6000), 62_000);
+        assert_eq!(clock.silence_ms(8000, 10_000), 2000);
+        assert_eq!(WallClock::default().silence_ms(1000, 4000), 3000);
+    }
+
+    #[test]
+    fn a_contact_during_an_outage_is_not_dated_after_it() {
+        // Cluster time pauses at 100 s, for ten minutes.
+        let readings = [(0, 1_000_000), (100_000, 1_700_000)];
+        let clock = WallClock::from_iter(readings.map(|(cluster_time_ms, unix_ms)| ClockReading {
+            cluster_time_ms,
+            unix_ms,
+        }));
+
+        // One minute into the outage: when it is reported, and once cluster time has passed it.
+        assert_eq!(clock.silence_ms(160_000, 101_000), 541_000);
+        assert_eq!(clock.silence_ms(160_000, 200_000), 640_000);
+        // Just now, and too long after the outage to be from it.
+        assert_eq!(clock.silence_ms(160_000, 160_050), 50);
+        assert_eq!(clock.silence_ms(800_000, 900_000), 100_000);
     }
 
     #[test]

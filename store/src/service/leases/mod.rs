@@ -19,6 +19,7 @@ use leasehold_proto_grpc::identity::{Role, require_role};
 use leasehold_proto_grpc::services::leases_server::Leases;
 use leasehold_proto_grpc::timer::next_tick;
 use leasehold_store_core::machine::HeldChange;
+use leasehold_store_formats::wall_clock::WallClock;
 use leasehold_store_raft::RaftNode;
 use parking_lot::Mutex;
 use tokio::sync::{Semaphore, mpsc};
@@ -158,11 +159,9 @@ impl LeasesService {
             }
 
             let info = with_info.then(|| self.info(&lease, false, at.time));
-            let contact_ms = lease.client_last_contact.as_millis();
             next.push(v1::HeldLease {
                 info,
-                silent_ms: wall_clock.elapsed_ms(contact_ms, at.time.as_millis()),
-                ..to_wire(&lease, false, network.as_deref(), at.time)
+                ..to_wire(&lease, false, network.as_deref(), at.time, &wall_clock)
             });
             previous = Some(lease);
         }
@@ -197,13 +196,14 @@ impl LeasesService {
         changes: &[Change],
         network: Option<&Network>,
         now: ClusterTime,
+        wall_clock: &WallClock,
         with_info: bool,
     ) -> Vec<v1::HeldLease> {
         changes
             .iter()
             .map(|Change { lease, has_ended }| v1::HeldLease {
                 info: with_info.then(|| self.info(lease, *has_ended, now)),
-                ..to_wire(lease, *has_ended, network, now)
+                ..to_wire(lease, *has_ended, network, now, wall_clock)
             })
             .collect()
     }
@@ -243,7 +243,7 @@ impl LeasesService {
         let mut sent_at = Instant::now();
         loop {
             updates.mark_unchanged();
-            let (entries, latest, network) = {
+            let (entries, latest, network, wall_clock) = {
                 let replica = self.node.replica().lock();
                 let entries = replica
                     .recent
@@ -254,6 +254,7 @@ impl LeasesService {
                     entries,
                     replica.recent.latest(),
                     replica.machine.network().cloned(),
+                    replica.wall_clock.clone(),
                 )
             };
 
@@ -272,7 +273,8 @@ impl LeasesService {
                         .await?;
                 }
 
-                let leases = self.changed_leases(&changes, network.as_deref(), now, with_info);
+                let leases =
+                    self.changed_leases(&changes, network.as_deref(), now, &wall_clock, with_info);
                 if !leases.is_empty() {
                     next.push(chunk(entry.at, leases, entry.at == latest));
                 }

@@ -10,6 +10,7 @@ use leasehold_proto::types::{BindingKey, IaKind, LinkId, Prefix};
 use leasehold_proto::v1::lease_selection::By;
 use leasehold_proto::{convert, v1};
 use leasehold_store_core::machine::Machine;
+use leasehold_store_formats::wall_clock::WallClock;
 use tonic::Status;
 
 use crate::replica::recent::EntryStamp;
@@ -211,6 +212,7 @@ pub(super) fn to_wire(
     ended: bool,
     network: Option<&Network>,
     now: ClusterTime,
+    wall_clock: &WallClock,
 ) -> v1::HeldLease {
     let valid = match lease.valid_until {
         _ if ended => Lifetime::ZERO,
@@ -259,7 +261,7 @@ pub(super) fn to_wire(
         preferred_left_secs: preferred_secs.min(valid.to_wire()),
         valid_left_secs: valid.to_wire(),
         silent_secs,
-        silent_ms: 0,
+        silent_ms: wall_clock.silence_ms(lease.client_last_contact.as_millis(), now.as_millis()),
         relay,
         path,
         name: name.filter(|name| !name.is_cleared()),

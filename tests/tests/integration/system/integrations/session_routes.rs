@@ -96,3 +96,37 @@ fn a_restart_does_not_route_a_prefix_to_the_next_session() -> Result<()> {
         Ok(())
     })
 }
+
+#[test]
+#[ignore = "suite: timing"]
+fn a_contact_during_a_store_outage_does_not_route_a_prefix_to_the_next_session() -> Result<()> {
+    in_lab("session routes in an outage", |lab| {
+        let mut cluster = cluster(lab, ExtraConfig::default())?;
+        let router = machine(lab)?;
+        let relay = Relay::in_lab(lab, "2001:db8:1::9".parse()?, &[Side::A, Side::B])?;
+        start_session(lab, router, 0)?;
+        obtain_prefix(lab, &relay, 0)?;
+        wait_until("the first route", TIMEOUT, || {
+            Ok((install_routes(lab, router)? == ["ppp0"]).then_some(()))
+        })?;
+
+        (1..=3).try_for_each(|node| cluster.set_running(node, false))?;
+        std::thread::sleep(4 * SESSION_LENGTH);
+        obtain_prefix(lab, &relay, 0)?;
+
+        // Another router connects, and ppp0 passes to a subscriber without leases.
+        start_session(lab, router, 1)?;
+        std::thread::sleep(SESSION_LENGTH);
+        obtain_prefix(lab, &relay, 1)?;
+        lab.configure(router, "link del ppp0")?;
+        start_session(lab, router, 0)?;
+
+        (1..=3).try_for_each(|node| cluster.set_running(node, true))?;
+        let routed = wait_until("the route from the outage", TIMEOUT, || {
+            let routed = install_routes(lab, router).unwrap_or_default();
+            Ok(routed.contains(&"ppp1".to_owned()).then_some(routed))
+        })?;
+        ensure!(routed == ["ppp1"], "{routed:?}");
+        Ok(())
+    })
+}
