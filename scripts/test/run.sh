@@ -74,9 +74,10 @@ run_test() { # name, directory, test binary or command
 }
 
 run_all() { # number at a time, lines of the list...
-    local line name directory program running=0
+    local line name directory program
     for line in "${@:2}"; do
-        if ((running < $1)); then running=$((running + 1)); else wait -n || true; fi
+        # `wait -n` may return a job that ended long ago, so count the running ones.
+        while (($(jobs -rp | wc -l) >= $1)); do wait -n || true; done
         IFS=$'\t' read -r _ name directory program <<<"$line"
         run_test "$name" "$directory" "$program" &
     done
