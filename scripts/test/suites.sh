@@ -49,7 +49,7 @@ prepare() { # suite
         scripts/build/setup.sh browser
         scripts/test/s3-server.sh >/dev/null
         ;;
-    upgrades) for release in 0.1.0 0.2.0 0.3.0 0.4.0; do scripts/test/released-binary.sh $release; done ;;
+    upgrades) for release in 0.1.0 0.2.0 0.3.0 0.4.0 latest; do scripts/test/released-binary.sh $release; done ;;
     packages)
         scripts/build/setup.sh package-test
         scripts/package/binary.sh

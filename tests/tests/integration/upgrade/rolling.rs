@@ -161,7 +161,7 @@ mod durability {
     use super::{Timeouts, rolling_upgrade};
 
     #[test]
-    #[ignore = "suite: system"]
+    #[ignore = "suite: upgrades"]
     fn rolling_upgrade_from_latest_release_with_default_timeouts() {
         rolling_upgrade(Timeouts::Default);
     }
