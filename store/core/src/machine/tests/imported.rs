@@ -315,3 +315,37 @@ fn a_late_update_that_repeats_a_former_import_is_clamped_without_an_alarm() {
     assert!(lease.valid_until < late.valid_until);
     assert_eq!(fx.machine.counters().times_bounded, 0);
 }
+
+#[test]
+fn a_session_that_missed_a_decline_may_repeat_the_import() {
+    let mut fx = Fixture::new();
+    let behind = fx.open("a");
+    let partner = fx.open("b");
+    let long = v1::ImportedLease {
+        valid_lifetime_secs: 1_000_000,
+        ..lease(0x10, 1, 1_000_000)
+    };
+    assert_eq!(import(&mut fx, long, false), Taken);
+    let imported = fx.lease(address(0x10)).clone();
+
+    let decline = LeaseUpdate {
+        base_version: imported.version,
+        ..fx.update(UpdateKind::Decline, address(0x10), 1)
+    };
+    fx.report(partner, decline).unwrap();
+
+    // The session answers a renewal afterwards, and reports the latest end that it knows.
+    fx.advance(10);
+    let promise = fx.update(UpdateKind::Promise, address(0x10), 1);
+    let repeat = LeaseUpdate {
+        valid: imported.valid,
+        valid_until: imported.valid_until,
+        ..promise.clone()
+    };
+    fx.report(behind, repeat).unwrap();
+
+    let lease = fx.lease(address(0x10));
+    assert_eq!(lease.state, LeaseState::Abandoned);
+    assert!((promise.valid_until..imported.valid_until).contains(&lease.valid_until));
+    assert_eq!(fx.machine.counters().times_bounded, 0);
+}

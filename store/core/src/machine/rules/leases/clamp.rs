@@ -10,7 +10,7 @@
 
 use super::promise::is_same_assignment;
 use crate::machine::tables::{Cluster, PoolState, SessionTable};
-use leasehold_proto::lease::{Lease, LeaseUpdate, UpdateKind};
+use leasehold_proto::lease::{Lease, LeaseState, LeaseUpdate, UpdateKind};
 use leasehold_proto::time::ClusterTime;
 use leasehold_proto::types::Epoch;
 
@@ -34,7 +34,9 @@ pub(super) fn shows_fault(
     }
 
     let is_late = record.is_some_and(|record| update.client_last_contact < record.state_since);
-    let may_repeat_import = is_late && update.valid != clamped.valid;
+    // A Decline erases the import's end from the record, but not from a session that has yet to hear of it.
+    let is_declined = record.is_some_and(|record| record.state == LeaseState::Abandoned);
+    let may_repeat_import = (is_late || is_declined) && update.valid != clamped.valid;
     update.ack_until != clamped.ack_until
         || update.valid_until != clamped.valid_until && !may_repeat_import
 }
