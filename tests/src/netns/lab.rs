@@ -315,6 +315,12 @@ impl Lab {
         ];
         self.ip(Node::Core, &ends)?;
         self.ip(Node::Core, &["link", "set", &port, "master", bridge, "up"])?;
+
+        // Unlike a wire, a veth pair carries a batch of datagrams in one frame, which a capture could not read.
+        if bridge != "store" {
+            self.ip(node, &["link", "set", device, "gso_max_segs", "1"])?;
+        }
+
         if !self.addresses(node, device).is_empty() {
             self.ip(node, &["link", "set", device, "addrgenmode", "none"])?;
         }
