@@ -18,6 +18,8 @@ target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
 case $suite in
 quick) profile=dev binary=$target/debug/leasehold limit=10m ;;
 system) profile=dev binary=$target/debug/leasehold limit=20m ;;
+# An unoptimised store falls so far behind that the clients back off for many minutes.
+load) profile=long binary=$target/dist/release/leasehold limit=40m ;;
 packages) profile='' binary=$target/dist/release/leasehold limit=40m ;;
 *) profile=long binary=$target/long/leasehold limit=40m ;;
 esac

@@ -42,7 +42,11 @@ prepare() { # suite
         scripts/build/setup.sh namespaces
         scripts/build/setup.sh guest
         ;;
-    timing | load) scripts/build/setup.sh namespaces ;;
+    timing) scripts/build/setup.sh namespaces ;;
+    load)
+        scripts/build/setup.sh namespaces
+        scripts/package/binary.sh
+        ;;
     interop)
         scripts/build/setup.sh interop
         scripts/build/setup.sh migration
