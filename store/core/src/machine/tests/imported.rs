@@ -348,4 +348,12 @@ fn a_session_that_missed_a_decline_may_repeat_the_import() {
     assert_eq!(lease.state, LeaseState::Abandoned);
     assert!((promise.valid_until..imported.valid_until).contains(&lease.valid_until));
     assert_eq!(fx.machine.counters().times_bounded, 0);
+
+    // Only an import explains such an end, and it has a long lifetime too.
+    let faulty = LeaseUpdate {
+        valid_until: imported.valid_until,
+        ..promise
+    };
+    fx.report(behind, faulty).unwrap();
+    assert_eq!(fx.machine.counters().times_bounded, 1);
 }
