@@ -155,6 +155,7 @@ impl World {
                 valid: Lifetime::from_wire(86_400),
                 ack_until: now + Duration::from_secs(108_000),
                 client_last_contact: now,
+                contact_unix_ms: 0,
                 base_version: LogIndex(0),
                 extra: Some(relayed(n)),
             }

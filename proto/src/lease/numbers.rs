@@ -17,7 +17,7 @@ pub struct LeaseHeader {
 
 impl Lease {
     /// The length of [`Self::numbers`].
-    pub const NUMBERS: usize = 12;
+    pub const NUMBERS: usize = 13;
 
     /// Everything except the [`LeaseHeader`], the DUID and `extra`, as numbers that are usually small.
     #[must_use]
@@ -39,6 +39,7 @@ impl Lease {
             self.version.0,
             self.others_version.0,
             self.created.0,
+            self.contact_unix_ms,
         ]
     }
 
@@ -70,6 +71,7 @@ impl Lease {
             version,
             others,
             created,
+            contact_unix_ms,
         ] = numbers;
         Self {
             prefix,
@@ -87,6 +89,7 @@ impl Lease {
             valid: Lifetime::from_wire(valid as u32),
             acked_until: ClusterTime::from_millis(acked ^ contact),
             client_last_contact: ClusterTime::from_millis(contact),
+            contact_unix_ms,
             epoch: Epoch(epoch.rotate_right(u16::BITS)),
             version: LogIndex(version),
             others_version: LogIndex(others),

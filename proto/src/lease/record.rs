@@ -141,6 +141,9 @@ pub struct Lease {
     pub acked_until: ClusterTime,
     /// Client last transaction time (CLT).
     pub client_last_contact: ClusterTime,
+    /// When the client was last heard at the place in `extra`, by the leader's wall clock. Cluster time cannot tell a
+    /// contact during a store outage from one after it. Only routes use this, so it is 0 for an address, or if unknown.
+    pub contact_unix_ms: u64,
     /// The session that made the last change, or `Epoch::NONE` for the store.
     pub epoch: Epoch,
     /// Log index of the last change: the record's version.
@@ -213,5 +216,7 @@ pub struct LeaseUpdate {
     pub requested: bool,
     /// When the frontend made the change, by the leader's wall clock. 0 if unknown. Only the lease history uses this.
     pub unix_secs: u32,
+    /// See [`Lease::contact_unix_ms`].
+    pub contact_unix_ms: u64,
     pub extra: Option<LeaseExtra>,
 }

@@ -406,6 +406,7 @@ impl Frontend {
             valid: Lifetime::from_wire(3600),
             ack_until: now + Duration::from_secs(7200),
             client_last_contact: now,
+            contact_unix_ms: 0,
             base_version: LogIndex(0),
             extra: None,
         }

@@ -41,6 +41,7 @@ impl Lease {
         out.number(16, self.others_version.0);
         out.number(17, self.created.0);
         out.later_fields(self.extra.as_ref());
+        out.number(35, self.contact_unix_ms);
         out.number(55, v1::Confirmation::from(self.confirmation) as u64);
     }
 
@@ -78,12 +79,15 @@ impl Lease {
             extra: reader.extra(13)?,
             others_version: LogIndex(reader.number(16)?),
             created: LogIndex(reader.number(17)?),
+            contact_unix_ms: 0,
             confirmation: Confirmation::Confirmed,
         };
 
         let extra = reader.later_fields(lease.extra)?;
+        let contact_unix_ms = reader.number(35)?;
         let confirmation = reader.number::<i32>(55)?.try_into().ok()?;
         reader.end(Self {
+            contact_unix_ms,
             confirmation,
             extra,
             ..lease
@@ -109,6 +113,7 @@ impl LeaseUpdate {
         out.later_fields(self.extra.as_ref());
         out.number(33, self.requested);
         out.number(34, self.unix_secs);
+        out.number(35, self.contact_unix_ms);
     }
 
     /// Decodes and validates a [`v1::LeaseUpdate`].
@@ -135,15 +140,18 @@ impl LeaseUpdate {
             extra: reader.extra(11)?,
             requested: false,
             unix_secs: 0,
+            contact_unix_ms: 0,
         };
 
         let extra = reader.later_fields(update.extra)?;
         let requested = reader.number::<u64>(33)? != 0;
         let unix_secs = reader.number(34)?;
+        let contact_unix_ms = reader.number(35)?;
         reader.end(Self {
             extra,
             requested,
             unix_secs,
+            contact_unix_ms,
             ..update
         })
     }

@@ -44,6 +44,7 @@ prop_compose! {
         let lease = v1::Lease {
             prefix, pool, binding, state, preferred_lifetime_secs, valid_lifetime_secs, relay, reconfigure, name,
             state_since_ms: long[0], valid_until_ms: long[1], acked_until_ms: long[2], client_last_contact_ms: long[3],
+            contact_unix_ms: long[1],
             epoch: long[4], version: long[5], others_version: long[6], born: long[7], client_interface: long[8],
             confirmation, first_binding_id: long[9], server_interface: interface.to_owned(),
         };
@@ -52,7 +53,7 @@ prop_compose! {
             kind, prefix, pool, binding, preferred_lifetime_secs, valid_lifetime_secs, relay, reconfigure, name,
             valid_until_ms: long[0], ack_until_ms: long[1], client_last_contact_ms: long[2], base_version: long[3],
             client_interface: long[8], first_binding_id: long[9], server_interface: interface.to_owned(),
-            requested: long[3] % 2 == 1, unix_secs: valid_lifetime_secs,
+            requested: long[3] % 2 == 1, unix_secs: valid_lifetime_secs, contact_unix_ms: long[0],
         };
         (lease, update)
     }

@@ -176,6 +176,8 @@ rules_since! { 7:
     allows_large_networks,
     /// A host keeps its leased prefix while the enlarged one waits for other clients.
     keeps_prefix_until_enlarged,
+    /// A prefix's lease records the wall-clock time of the last contact.
+    dates_contacts,
 }
 
 impl Format {

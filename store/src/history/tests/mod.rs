@@ -93,6 +93,7 @@ fn entry(hour: u64, kind: ChangeKind, client: u8, port: &[u8]) -> AppliedChanges
         valid: Lifetime::INFINITE,
         acked_until: time,
         client_last_contact: time,
+        contact_unix_ms: 0,
         epoch: Epoch::NONE,
         version: LogIndex(hour),
         others_version: LogIndex(0),

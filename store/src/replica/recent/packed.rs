@@ -170,6 +170,7 @@ mod tests {
             valid: Lifetime::from_wire(narrow(wide())),
             acked_until: ClusterTime::from_millis(wide()),
             client_last_contact: ClusterTime::from_millis(wide()),
+            contact_unix_ms: wide(),
             epoch: Epoch(wide()),
             version: LogIndex(wide()),
             others_version: LogIndex(wide()),

@@ -161,7 +161,7 @@ impl LeasesService {
             let info = with_info.then(|| self.info(&lease, false, at.time));
             next.push(v1::HeldLease {
                 info,
-                ..to_wire(&lease, false, network.as_deref(), at.time, &wall_clock)
+                ..to_wire(&lease, false, network.as_deref(), at, &wall_clock)
             });
             previous = Some(lease);
         }
@@ -195,15 +195,15 @@ impl LeasesService {
         &self,
         changes: &[Change],
         network: Option<&Network>,
-        now: ClusterTime,
+        at: EntryStamp,
         wall_clock: &WallClock,
         with_info: bool,
     ) -> Vec<v1::HeldLease> {
         changes
             .iter()
             .map(|Change { lease, has_ended }| v1::HeldLease {
-                info: with_info.then(|| self.info(lease, *has_ended, now)),
-                ..to_wire(lease, *has_ended, network, now, wall_clock)
+                info: with_info.then(|| self.info(lease, *has_ended, at.time)),
+                ..to_wire(lease, *has_ended, network, at, wall_clock)
             })
             .collect()
     }
@@ -273,8 +273,13 @@ impl LeasesService {
                         .await?;
                 }
 
-                let leases =
-                    self.changed_leases(&changes, network.as_deref(), now, &wall_clock, with_info);
+                let leases = self.changed_leases(
+                    &changes,
+                    network.as_deref(),
+                    entry.at,
+                    &wall_clock,
+                    with_info,
+                );
                 if !leases.is_empty() {
                     next.push(chunk(entry.at, leases, entry.at == latest));
                 }

@@ -206,14 +206,27 @@ pub(super) fn chunk(at: EntryStamp, leases: Vec<v1::HeldLease>, is_latest: bool)
     }
 }
 
-/// Converts a lease with its remaining lifetimes at `now`, which are zero if it has `ended`.
+/// How long a client has been silent at an entry, including outages. A wall clock that was set back does not shorten it.
+fn silence_ms(lease: &Lease, at: EntryStamp, wall_clock: &WallClock) -> u64 {
+    let contact_ms = lease.client_last_contact.as_millis();
+    let contact_unix_ms = match lease.contact_unix_ms {
+        0 => wall_clock.unix_ms(contact_ms).unwrap_or(at.unix_ms),
+        recorded => recorded,
+    };
+
+    let on_wall = at.unix_ms.saturating_sub(contact_unix_ms);
+    on_wall.max(at.time.as_millis().saturating_sub(contact_ms))
+}
+
+/// Converts a lease with its remaining lifetimes at an entry, which are zero if it has `ended`.
 pub(super) fn to_wire(
     lease: &Lease,
     ended: bool,
     network: Option<&Network>,
-    now: ClusterTime,
+    at: EntryStamp,
     wall_clock: &WallClock,
 ) -> v1::HeldLease {
+    let now = at.time;
     let valid = match lease.valid_until {
         _ if ended => Lifetime::ZERO,
         ClusterTime::NEVER => Lifetime::INFINITE,
@@ -261,7 +274,7 @@ pub(super) fn to_wire(
         preferred_left_secs: preferred_secs.min(valid.to_wire()),
         valid_left_secs: valid.to_wire(),
         silent_secs,
-        silent_ms: wall_clock.silence_ms(lease.client_last_contact.as_millis(), now.as_millis()),
+        silent_ms: silence_ms(lease, at, wall_clock),
         relay,
         path,
         name: name.filter(|name| !name.is_cleared()),

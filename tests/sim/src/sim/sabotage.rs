@@ -137,6 +137,7 @@ impl World {
             valid,
             ack_until: now.after_lifetime(valid),
             client_last_contact: now,
+            contact_unix_ms: 0,
             base_version: LogIndex(0),
             extra: None,
         })

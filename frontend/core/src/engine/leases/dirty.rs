@@ -6,6 +6,7 @@
 
 use super::changed::Changed;
 use super::records::{NONE, Record, Records};
+use super::session::UpdateTime;
 use leasehold_proto::lease::{LeaseUpdate, UpdateKind};
 use leasehold_proto::time::ClusterTime;
 use leasehold_proto::types::LogIndex;
@@ -30,6 +31,8 @@ pub(super) struct QueuedUpdate {
     unix_secs: u32,
     /// The same for `then`.
     then_unix_secs: u32,
+    /// See [`LeaseUpdate::contact_unix_ms`].
+    contact_unix_ms: u64,
     /// The expiry time for the store to acknowledge.
     ack_until: ClusterTime,
     /// The version of the record on which a Release or Decline is based.
@@ -57,6 +60,7 @@ impl QueuedUpdate {
             base_version: self.base_version,
             requested,
             unix_secs: self.unix_secs,
+            contact_unix_ms: self.contact_unix_ms,
             ..update
         }
     }
@@ -80,7 +84,7 @@ pub(super) struct DirtyQueue {
     marks: VecDeque<Mark>,
     pub(super) changed: Changed,
     /// The time of the current batch of Replies.
-    pub(super) unix_secs: u32,
+    pub(super) time: UpdateTime,
 }
 
 impl Default for DirtyQueue {
@@ -92,7 +96,7 @@ impl Default for DirtyQueue {
             awaited: 0,
             marks: VecDeque::new(),
             changed: Changed::default(),
-            unix_secs: 0,
+            time: UpdateTime::default(),
         }
     }
 }
@@ -246,7 +250,7 @@ impl DirtyQueue {
             record.version()
         };
 
-        let unix_secs = self.unix_secs;
+        let unix_secs = self.time.unix_secs();
         match self.get_mut(record.dirty_at()) {
             // The store must receive the lease before its end.
             Some(queued) if queued.kind == UpdateKind::Promise && kind != UpdateKind::Promise => {
@@ -273,11 +277,23 @@ impl DirtyQueue {
                     requested: false,
                     unix_secs,
                     then_unix_secs: 0,
+                    contact_unix_ms: 0,
                     ack_until,
                     base_version,
                 };
                 record.set_dirty_at(self.push(entry));
             }
+        }
+    }
+
+    /// Notes that a record's queued promise answers a message in the current batch.
+    pub(super) fn mark_contact(&mut self, records: &Records, at: u32) {
+        let time = self.time;
+        if let Some(record) = records.get(at)
+            && let Some(binding) = records.binding_of(at)
+            && let Some(queued) = self.get_mut(record.dirty_at())
+        {
+            queued.contact_unix_ms = time.contact_unix_ms(binding.kind);
         }
     }
 

@@ -557,6 +557,7 @@ impl ImportChecker<'_> {
             acked_until: pool.map_or(ClusterTime::ZERO, |pool| {
                 self.cluster.time.after_lifetime(remaining.min(pool.valid))
             }),
+            contact_unix_ms: 0,
             client_last_contact: ClusterTime::from_millis(
                 self.cluster.time.as_millis().saturating_sub(age_ms),
             ),

@@ -31,6 +31,8 @@ pub(super) struct Fixture {
     pub(super) seed: Option<u64>,
     /// Treats every link and pool of a new network as changed.
     pub(super) installs_everything: bool,
+    /// The wall-clock time of each entry.
+    pub(super) unix_ms: u64,
     index: u64,
     now_ms: u64,
     sequences: BTreeMap<Epoch, u64>,
@@ -101,6 +103,7 @@ impl Fixture {
             format: FORMAT_VERSION,
             seed: Some(0),
             installs_everything: false,
+            unix_ms: 0,
             index: 0,
             now_ms: now.as_millis(),
             sequences: BTreeMap::new(),
@@ -138,6 +141,7 @@ impl Fixture {
             format: self.format,
             seed: self.seed,
             installs_everything: false,
+            unix_ms: self.unix_ms,
             index: self.index,
             now_ms: self.now_ms,
             sequences: self.sequences.clone(),
@@ -158,7 +162,7 @@ impl Fixture {
         let batch = CommandBatch {
             format,
             stamp: self.now(),
-            unix_ms: 0,
+            unix_ms: self.unix_ms,
             entropy,
             commands,
         };
@@ -369,6 +373,7 @@ impl Fixture {
             valid: Lifetime::from_wire(MCLT_SECS),
             ack_until: self.now() + Duration::from_secs(u64::from(MCLT_SECS / 2 + VALID_SECS)),
             client_last_contact: self.now(),
+            contact_unix_ms: 0,
             base_version: LogIndex(0),
             extra: None,
         }

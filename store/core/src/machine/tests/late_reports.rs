@@ -2,9 +2,9 @@
 
 use super::fixture::{AUTONOMY_SECS, Fixture, MCLT_SECS, VALID_SECS, address, ending_at, network};
 use crate::machine::Audience;
-use crate::machine::format::STEP_MAX;
+use crate::machine::format::{FORMAT_VERSION, STEP_MAX};
 use leasehold_model::session::{StoreEvent, UpdateRefusal};
-use leasehold_proto::lease::{LeaseState, UpdateKind};
+use leasehold_proto::lease::{LeaseExtra, LeaseState, LeaseUpdate, UpdateKind};
 use leasehold_proto::types::Iaid;
 
 /// A session has then fully expired for new leases, but not for acknowledged ones.
@@ -148,5 +148,47 @@ fn longer_durations_do_not_turn_an_ended_promise_into_a_conflict() {
         fx.configure(&longer);
 
         assert_eq!(fx.report(old, late).err(), Some(refusal));
+    }
+}
+
+#[test]
+fn the_time_of_a_contact_stays_with_its_interface() {
+    // What is reported, and what the lease then has. An update omits an unchanged interface.
+    let steps = [
+        (("ppp1", 5000), ("ppp1", 5000)),
+        (("", 6000), ("ppp1", 6000)),
+        (("", 5500), ("ppp1", 6000)),
+        (("ppp1", 0), ("ppp1", 6000)),
+        (("ppp0", 4000), ("ppp0", 4000)),
+        (("ppp2", u64::MAX), ("ppp2", 9000)),
+    ];
+
+    for format in [6, FORMAT_VERSION] {
+        let mut fx = Fixture::in_format(format);
+        fx.unix_ms = 9000;
+        let a = fx.open("a");
+        fx.grant(a, 1);
+
+        for ((interface, contact_unix_ms), expected) in steps {
+            let update = LeaseUpdate {
+                contact_unix_ms,
+                extra: LeaseExtra::with_server_interface(None, interface),
+                ..fx.update(UpdateKind::Promise, address(0x10), 1)
+            };
+            fx.report(a, update).unwrap();
+
+            let lease = fx.restarted().lease(address(0x10));
+            let expected_ms = if format == 6 { 0 } else { expected.1 };
+            assert_eq!(
+                LeaseExtra::server_interface(lease.extra.as_ref()),
+                expected.0
+            );
+            assert_eq!(lease.contact_unix_ms, expected_ms);
+        }
+
+        // A later contact at an unknown time outdates the recorded one.
+        fx.advance_with(a, 1);
+        fx.promise(a, address(0x10), 1).unwrap();
+        assert_eq!(fx.lease(address(0x10)).contact_unix_ms, 0);
     }
 }

@@ -188,6 +188,7 @@ fn command(machine: &Machine, step: &Step) -> Vec<Command> {
                 valid: Lifetime::from_wire(60),
                 ack_until: now + Duration::from_secs(630),
                 client_last_contact: now,
+                contact_unix_ms: 0,
                 base_version: machine.lease(prefix).map_or(LogIndex(0), |l| l.version),
                 extra: None,
             };

@@ -350,6 +350,7 @@ fn update(
         valid: Lifetime::from_wire(60),
         ack_until: now + Duration::from_secs(630),
         client_last_contact: now,
+        contact_unix_ms: 0,
         base_version: LogIndex(0),
         extra: None,
     }

@@ -590,6 +590,7 @@ fn reverted_frontend_does_not_reassign_a_forgotten_lease() {
             valid: lease.valid,
             ack_until: lease.acked_until,
             client_last_contact: lease.client_last_contact,
+            contact_unix_ms: 0,
             base_version: lease.version,
             extra: None,
         };

@@ -52,6 +52,8 @@ fn install_routes(lab: &Lab, router: Node) -> Result<Vec<String>> {
     let names = routes.split(' ').filter(|word| word.starts_with("ppp"));
     let mut names = Vec::from_iter(names.map(str::to_owned));
     names.sort();
+    // In a store outage, a router can get a prefix from each partner.
+    names.dedup();
     Ok(names)
 }
 
@@ -104,28 +106,45 @@ fn a_contact_during_a_store_outage_does_not_route_a_prefix_to_the_next_session()
         let mut cluster = cluster(lab, ExtraConfig::default())?;
         let router = machine(lab)?;
         let relay = Relay::in_lab(lab, "2001:db8:1::9".parse()?, &[Side::A, Side::B])?;
-        start_session(lab, router, 0)?;
-        obtain_prefix(lab, &relay, 0)?;
-        wait_until("the first route", TIMEOUT, || {
-            Ok((install_routes(lab, router)? == ["ppp0"]).then_some(()))
+        let reserve = "hosts add static --duid 00030001020000000002 --prefix 2001:db8:900::/56";
+        cluster.leasehold(&Vec::from_iter(reserve.split(' ')))?;
+        for number in [0, 2] {
+            start_session(lab, router, number)?;
+            obtain_prefix(lab, &relay, number)?;
+        }
+        wait_until("the first routes", TIMEOUT, || {
+            Ok((install_routes(lab, router)? == ["ppp0", "ppp2"]).then_some(()))
         })?;
 
+        // The cluster time of the first contact comes again just after the outage.
         (1..=3).try_for_each(|node| cluster.set_running(node, false))?;
-        std::thread::sleep(4 * SESSION_LENGTH);
         obtain_prefix(lab, &relay, 0)?;
+        std::thread::sleep(4 * SESSION_LENGTH);
+        obtain_prefix(lab, &relay, 2)?;
 
-        // Another router connects, and ppp0 passes to a subscriber without leases.
+        // Another router connects, and the other names pass to subscribers without leases.
         start_session(lab, router, 1)?;
         std::thread::sleep(SESSION_LENGTH);
         obtain_prefix(lab, &relay, 1)?;
-        lab.configure(router, "link del ppp0")?;
+        lab.configure(router, "link del ppp0; link del ppp2")?;
         start_session(lab, router, 0)?;
+        start_session(lab, router, 2)?;
 
         (1..=3).try_for_each(|node| cluster.set_running(node, true))?;
-        let routed = wait_until("the route from the outage", TIMEOUT, || {
-            let routed = install_routes(lab, router).unwrap_or_default();
-            Ok(routed.contains(&"ppp1".to_owned()).then_some(routed))
-        })?;
+        let wait_for_ppp1 = |what| {
+            wait_until(what, TIMEOUT, || {
+                let routed = install_routes(lab, router).unwrap_or_default();
+                Ok(routed.contains(&"ppp1".to_owned()).then_some(routed))
+            })
+        };
+        let routed = wait_for_ppp1("the route from the outage")?;
+        ensure!(routed == ["ppp1"], "{routed:?}");
+
+        // Its last contact is still ahead of cluster time when that router connects again.
+        lab.configure(router, "link del ppp1")?;
+        start_session(lab, router, 1)?;
+        obtain_prefix(lab, &relay, 1)?;
+        let routed = wait_for_ppp1("the route after the outage")?;
         ensure!(routed == ["ppp1"], "{routed:?}");
         Ok(())
     })

@@ -98,6 +98,7 @@ fn record(fx: &Fixture, update: &LeaseUpdate, index: LogIndex) -> Lease {
         valid: update.valid,
         acked_until: update.ack_until,
         client_last_contact: update.client_last_contact,
+        contact_unix_ms: 0,
         epoch: Epoch(super::fixture::EPOCH),
         version: index,
         others_version: LogIndex(0),

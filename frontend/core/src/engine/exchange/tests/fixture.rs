@@ -455,6 +455,7 @@ impl Fixture {
             valid: Lifetime::from_wire(1000),
             acked_until: until,
             client_last_contact: self.cluster_now(),
+            contact_unix_ms: 0,
             epoch: Epoch(5),
             version: LogIndex(self.index + 1),
             others_version: LogIndex(0),

@@ -30,7 +30,7 @@ impl Leases {
     /// Starts a batch of Replies, to be checked against `Session::send_before`.
     pub(crate) fn start_batch(&mut self, now: LocalTime) {
         self.session.start_batch(now);
-        self.table.dirty_mut().unix_secs = self.session.unix_secs(now);
+        self.table.dirty_mut().time = self.session.update_time(now);
         self.table.release_kept(&self.session, now, KEPT_PER_BATCH);
     }
 

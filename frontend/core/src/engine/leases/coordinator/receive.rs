@@ -76,7 +76,7 @@ impl Leases {
         notifications: &mut Vec<Notification>,
     ) {
         // A partner's inquiry can make this frontend assign a lease.
-        self.table.dirty_mut().unix_secs = self.session.unix_secs(now);
+        self.table.dirty_mut().time = self.session.update_time(now);
 
         match message {
             FromStore::Welcome(welcome) => self.handle_welcome(now, &welcome, notifications),

@@ -354,8 +354,10 @@ pub(super) fn fixed_update(
     ia: IaRef<'_>,
     prefix: Prefix,
 ) -> Option<LeaseUpdate> {
+    let time = session.update_time(now);
     Some(LeaseUpdate {
-        unix_secs: session.unix_secs(now),
+        unix_secs: time.unix_secs(),
+        contact_unix_ms: time.contact_unix_ms(ia.kind),
         requested: false,
         kind,
         prefix,

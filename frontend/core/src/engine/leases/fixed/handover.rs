@@ -173,6 +173,7 @@ fn promised(update: &LeaseUpdate) -> Lease {
         valid: update.valid,
         acked_until: update.ack_until,
         client_last_contact: update.client_last_contact,
+        contact_unix_ms: 0,
         epoch: Epoch::NONE,
         version: LogIndex(0),
         others_version: LogIndex(0),

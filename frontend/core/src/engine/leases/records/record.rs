@@ -259,6 +259,7 @@ impl Record {
     ) -> LeaseUpdate {
         LeaseUpdate {
             unix_secs: 0,
+            contact_unix_ms: 0,
             requested: false,
             kind,
             prefix: self.prefix(),

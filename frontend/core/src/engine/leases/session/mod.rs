@@ -35,6 +35,7 @@ use leasehold_proto::types::{ClusterId, Epoch, FrontendId, LinkId, LogIndex, Upd
 use partners::Partners;
 use std::time::Duration;
 use time::SessionTime;
+pub(super) use time::UpdateTime;
 
 /// Long enough for a reconnect and a commit on slow disks, but shorter than any client's retransmission time.
 pub(in crate::engine) const CATCH_UP_TIMEOUT: Duration = Duration::from_millis(300);
@@ -281,10 +282,10 @@ impl Session {
         self.time.unix_ms(now)
     }
 
-    /// See [`leasehold_proto::lease::LeaseUpdate::unix_secs`].
-    pub(in crate::engine::leases) fn unix_secs(&self, now: LocalTime) -> u32 {
-        let unix_ms = self.unix_ms(now).unwrap_or(0);
-        u32::try_from(unix_ms / 1000).unwrap_or(0)
+    pub(in crate::engine::leases) fn update_time(&self, now: LocalTime) -> UpdateTime {
+        UpdateTime {
+            unix_ms: self.unix_ms(now).unwrap_or(0),
+        }
     }
 
     pub(crate) fn timing(&self) -> Timing {

@@ -42,6 +42,7 @@ impl LeaseTable {
             ack_until,
             with_extra,
         );
+        self.dirty.mark_contact(&self.records, at);
         at
     }
 
@@ -87,6 +88,7 @@ impl LeaseTable {
             promise.ack_until,
             with_extra,
         );
+        self.dirty.mark_contact(&self.records, at);
         Some(())
     }
 

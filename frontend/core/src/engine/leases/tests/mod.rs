@@ -417,6 +417,7 @@ impl Fixture {
             valid: Lifetime::from_wire(3600),
             acked_until,
             client_last_contact: self.cluster(),
+            contact_unix_ms: 0,
             epoch: PARTNER,
             version: LogIndex(self.index),
             others_version: LogIndex(0),

@@ -11,7 +11,7 @@ use crate::machine::rules::changes::{record_lease_change, record_replacement};
 use crate::machine::rules::deadlines::fixed::{
     earlier_bindings_expiry, fixed_lease_expiry, max_fixed_expiry_from_now,
 };
-use crate::machine::rules::leases::promise::is_from_earlier_router;
+use crate::machine::rules::leases::promise::{contact_unix_ms, is_from_earlier_router};
 use crate::machine::rules::leases::update::extra_in_format;
 use crate::machine::rules::membership::leases_belong_to_lines;
 use crate::machine::tables::{ANY_LINK, Cluster, ReservationRecord};
@@ -128,6 +128,7 @@ fn promise_fixed(
         valid: update.valid.min(record.shared.bounds.valid),
         acked_until: update.ack_until.min(latest),
         client_last_contact: update.client_last_contact.min(writer.cluster.time),
+        contact_unix_ms: contact_unix_ms(writer.cluster, update),
         epoch,
         version: writer.cluster.applied,
         others_version: LogIndex(0),
@@ -148,6 +149,7 @@ fn promise_fixed(
         lease.binding = old.binding.clone();
         lease.extra.clone_from(&old.extra);
         lease.client_last_contact = old.client_last_contact;
+        lease.contact_unix_ms = old.contact_unix_ms;
     }
     follow_holder(&mut record, &lease);
 

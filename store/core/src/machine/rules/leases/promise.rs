@@ -158,12 +158,22 @@ pub(crate) fn fresh_lease(
         valid: update.valid,
         acked_until: update.ack_until,
         client_last_contact: update.client_last_contact,
+        contact_unix_ms: contact_unix_ms(writer.cluster, update),
         epoch,
         version: writer.cluster.applied,
         others_version: LogIndex(0),
         confirmation: Confirmation::Confirmed,
         created: creation_index(writer, epoch, home),
         extra: update.extra.clone(),
+    }
+}
+
+/// See [`Lease::contact_unix_ms`]. A frontend's estimate of the leader's clock may be slightly ahead.
+pub(crate) fn contact_unix_ms(cluster: &Cluster, update: &LeaseUpdate) -> u64 {
+    if cluster.format.dates_contacts() {
+        update.contact_unix_ms.min(cluster.unix_ms)
+    } else {
+        0
     }
 }
 
@@ -285,6 +295,16 @@ fn merge_times(recorded: ClusterTime, reported: ClusterTime) -> ClusterTime {
     }
 }
 
+/// The [`Lease::contact_unix_ms`] of a record that takes an update's extra fields.
+fn merge_contacts(cluster: &Cluster, record: &Lease, update: &LeaseUpdate) -> u64 {
+    match contact_unix_ms(cluster, update) {
+        0 if update.client_last_contact > record.client_last_contact => 0,
+        // A late report can bring back an earlier place, which must not look like the present one.
+        reported @ 1.. if update.extra.is_some() => reported,
+        reported => reported.max(record.contact_unix_ms),
+    }
+}
+
 /// The store's part of R3: within one assignment, `acked_until` and the expiry never decrease (R2).
 fn acknowledge(cluster: &Cluster, record: &Lease, update: &LeaseUpdate) -> Lease {
     let mut lease = record.clone();
@@ -311,6 +331,8 @@ fn acknowledge(cluster: &Cluster, record: &Lease, update: &LeaseUpdate) -> Lease
         if update.extra.is_some() {
             lease.extra.clone_from(&update.extra);
         }
+
+        lease.contact_unix_ms = merge_contacts(cluster, record, update);
     }
 
     // A first binding also shows that an earlier router may still use the lease (R2).

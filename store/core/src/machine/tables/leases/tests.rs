@@ -69,6 +69,7 @@ impl Random {
             valid: Lifetime::from_wire(self.pick(&[0, 86_400, u32::MAX])),
             acked_until: ClusterTime::from_millis(self.number()),
             client_last_contact: ClusterTime::from_millis(self.number()),
+            contact_unix_ms: self.number(),
             epoch: Epoch(self.number()),
             version: LogIndex(self.number()),
             others_version: LogIndex(self.number()),
