@@ -11,7 +11,7 @@ use leasehold_common::exit::Failure;
 use leasehold_proto::v1;
 use leasehold_proto_grpc::files;
 use leasehold_proto_grpc::identity::Role;
-use leasehold_proto_grpc::signer::{SIGNER_FILE, signing_request};
+use leasehold_proto_grpc::signer::{SIGNER_FILE, new_key, signing_request};
 use leasehold_proto_grpc::text;
 use leasehold_proto_grpc::tls::{Material, TlsError, TlsFiles, key_hash};
 use leasehold_proto_grpc::token::Token;
@@ -150,10 +150,7 @@ impl<'t> Destination<'t> {
         if !path.exists() {
             create_private_dir(&self.staging)?;
             files::sync_parent(&self.staging).map_err(|error| write_error(&self.dir, &error))?;
-            write(
-                &path,
-                &KeyPair::generate().map_err(Failure::other)?.serialize_pem(),
-            )?;
+            write(&path, &new_key().map_err(Failure::other)?.serialize_pem())?;
         }
         fs::read_to_string(&path).map_err(|error| write_error(&path, &error))
     }

@@ -9,7 +9,7 @@ use leasehold_client::LOCAL_ADMIN_MARKER;
 use leasehold_common::exit::{ExitKind, Failure};
 use leasehold_proto::v1::StoreMember;
 use leasehold_proto_grpc::identity::{Identity, Role};
-use leasehold_proto_grpc::signer::{SIGNER_FILE, Signer};
+use leasehold_proto_grpc::signer::{SIGNER_FILE, Signer, new_key};
 use leasehold_proto_grpc::text;
 use leasehold_proto_grpc::tls::{
     CertificateInfo, Material, SecurityConfig, TlsFiles, certificate_info, certificates_in,
@@ -51,7 +51,7 @@ pub(super) fn install(dir: &Path) -> Result<String, Failure> {
     let SecurityConfig::Tls(node) = &store.security else {
         return Err(Failure::usage("this store node does not use certificates"));
     };
-    let key = KeyPair::generate().map_err(Failure::other)?;
+    let key = new_key().map_err(Failure::other)?;
     let (identity, certificate) = sign(node, &key)?;
 
     let credentials = dir.join("admin");

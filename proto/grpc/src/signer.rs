@@ -22,6 +22,11 @@ use crate::tls::{BACKDATE_SECS, Origin, certificates_in};
 /// The signer's certificate, its key, and any [endorsements](crate::succession). A store node looks for it next to its own certificate.
 pub const SIGNER_FILE: &str = "signer.pem";
 
+/// Generates a key on the curve P-256. With rcgen's default, P-384, a handshake takes several times as long.
+pub fn new_key() -> Result<KeyPair, rcgen::Error> {
+    KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)
+}
+
 /// The parameters that all certificates share. `validity` is the first and last second, in Unix time.
 #[must_use]
 pub fn base_params(cluster: &str, common_name: &str, validity: [i64; 2]) -> CertificateParams {

@@ -42,6 +42,7 @@ mod tests {
     use rcgen::{BasicConstraints, CertificateParams, IsCa, Issuer, KeyPair};
 
     use super::*;
+    use crate::signer::new_key;
 
     fn sign(key: &KeyPair, by: &KeyPair, is_ca: bool) -> CertificateDer<'static> {
         let mut params = CertificateParams::default();
@@ -54,7 +55,7 @@ mod tests {
 
     #[test]
     fn only_a_ca_can_be_endorsed() {
-        let [old, signer, new, user] = [(); 4].map(|()| KeyPair::generate().unwrap());
+        let [old, signer, new, user] = [(); 4].map(|()| new_key().unwrap());
         let anchors = [sign(&old, &old, true)];
         let links = [
             sign(&new, &signer, true),

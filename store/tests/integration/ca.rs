@@ -1,6 +1,7 @@
 //! A test CA in a temporary directory.
 
 use leasehold_proto_grpc::identity::{Identity, Role};
+use leasehold_proto_grpc::signer::new_key;
 use leasehold_proto_grpc::tls::{Security, TlsFiles};
 use rcgen::{
     BasicConstraints, CertificateParams, CertificateRevocationListParams, DnType,
@@ -23,7 +24,7 @@ pub(crate) struct TestCa {
 impl TestCa {
     pub(crate) fn new() -> Self {
         let dir = tempfile::tempdir().unwrap();
-        let key = KeyPair::generate().unwrap();
+        let key = new_key().unwrap();
         let mut params = CertificateParams::default();
         params
             .distinguished_name
@@ -45,7 +46,7 @@ impl TestCa {
 
     /// A new intermediate CA followed by its key.
     pub(crate) fn signer(&self) -> String {
-        let key = KeyPair::generate().unwrap();
+        let key = new_key().unwrap();
         let mut params = CertificateParams::default();
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         params.signed_by(&key, &self.issuer).unwrap().pem() + &key.serialize_pem()
@@ -110,7 +111,7 @@ impl TestCa {
         issued.push((identity.to_string(), false));
         params.serial_number = Some(SerialNumber::from(issued.len() as u64));
         drop(issued);
-        let key = KeyPair::generate().unwrap();
+        let key = new_key().unwrap();
         let certificate = params.signed_by(&key, &self.issuer).unwrap();
         let path = |suffix: &str| {
             self.dir

@@ -7,7 +7,7 @@ use leasehold_proto_grpc::forward::Credential;
 use leasehold_proto_grpc::identity::Role;
 use leasehold_proto_grpc::process::unix_ms;
 use leasehold_proto_grpc::services::credentials_client::CredentialsClient;
-use leasehold_proto_grpc::signer::{Signer, signing_request};
+use leasehold_proto_grpc::signer::{Signer, new_key, signing_request};
 use leasehold_proto_grpc::tls::{
     self, ExpectedServer, Material, Security, TlsFiles, certificate_info,
 };
@@ -86,9 +86,7 @@ async fn join(token: &Token, name: &str, key: &KeyPair) -> Result<v1::Joined, St
 }
 
 async fn expect_refusal(token: &Token, name: &str, why: &str) {
-    let status = join(token, name, &KeyPair::generate().unwrap())
-        .await
-        .unwrap_err();
+    let status = join(token, name, &new_key().unwrap()).await.unwrap_err();
     assert!(status.message().contains(why), "{status}");
 }
 
@@ -198,7 +196,7 @@ async fn a_token_is_used_once_despite_races_elections_and_restores() {
     .await;
     expect_refusal(&store, "", "revoked").await;
 
-    let keys = [(); 4].map(|()| KeyPair::generate().unwrap());
+    let keys = [(); 4].map(|()| new_key().unwrap());
     let results = futures::future::join_all(keys.iter().map(|key| join(&first, "", key))).await;
     assert_eq!(results.iter().flatten().count(), 1);
     let winner = &keys[results.iter().position(Result::is_ok).unwrap()];
@@ -265,7 +263,7 @@ async fn a_token_is_used_once_despite_races_elections_and_restores() {
 async fn revocation_covers_earlier_and_later_certificates() {
     let (cluster, signer) = start().await;
     let ca = cluster.ca.as_ref().unwrap();
-    let key = KeyPair::generate().unwrap();
+    let key = new_key().unwrap();
     let offline = ca.issue("berlin", Role::Frontend, "fe-a");
     let named = token(&cluster, "frontend", "fe-a").await;
     expect_refusal(&named, "fe-b", "name fe-a").await;

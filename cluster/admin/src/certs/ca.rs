@@ -11,7 +11,7 @@ use std::{fs, io};
 
 use leasehold_proto_grpc::files::StagedFile;
 use leasehold_proto_grpc::identity::{Identity, Role, check_name};
-use leasehold_proto_grpc::signer::{SIGNER_FILE, Signer, base_params, holder_params};
+use leasehold_proto_grpc::signer::{SIGNER_FILE, Signer, base_params, holder_params, new_key};
 use leasehold_proto_grpc::tls::{CA_NAME, Origin, TlsFiles, explain_pem};
 use rcgen::{
     BasicConstraints, Certificate, CertificateParams, IsCa, Issuer, KeyPair, KeyUsagePurpose,
@@ -54,7 +54,7 @@ impl CertificateAuthority {
     /// or CA files already exist.
     pub fn create(dir: &Path, cluster: &str) -> Result<Self, CertsError> {
         check_name("cluster name", cluster)?;
-        let key = KeyPair::generate()?;
+        let key = new_key()?;
         let secret = key.serialize_pem();
         let (certificate, list) = self_signed(cluster, key)?;
 
@@ -152,7 +152,7 @@ impl CertificateAuthority {
         renews: bool,
     ) -> Result<IssuedCert, CertsError> {
         let identity = Identity::new(self.cluster.as_str(), role, name)?;
-        let key = KeyPair::generate()?;
+        let key = new_key()?;
         let origin =
             renews.then(|| Origin::of_key(&key.subject_public_key_info(), now_unix_secs()));
         let certificate = self.sign(&identity, hosts, validity, &key, origin.as_ref())?;
@@ -205,7 +205,7 @@ impl CertificateAuthority {
             self.allow_intermediates(validity)?;
         }
 
-        let key = KeyPair::generate()?;
+        let key = new_key()?;
         let mut params = ca_params(&self.cluster, "leasehold signer", &key, validity, 0);
         params.use_authority_key_identifier_extension = true;
         let text = params.signed_by(&key, &self.issuer)?.pem() + &key.serialize_pem();

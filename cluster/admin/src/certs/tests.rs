@@ -61,6 +61,18 @@ fn every_role_gets_a_certificate_that_loads() {
 }
 
 #[test]
+fn new_keys_use_the_fast_curve() {
+    let (dir, ca) = ca();
+    let days = Validity::days(1).unwrap();
+    let issued = ca.issue(Role::Admin, "ann", days, dir.path()).unwrap();
+
+    for file in [ca.key_file(), issued.files.key] {
+        let key = rcgen::KeyPair::from_pem(&fs::read_to_string(file).unwrap()).unwrap();
+        assert_eq!(key.algorithm(), &rcgen::PKCS_ECDSA_P256_SHA256);
+    }
+}
+
+#[test]
 fn nothing_is_overwritten() {
     let (dir, ca) = ca();
     let days = Validity::days(1).unwrap();

@@ -15,7 +15,7 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use leasehold_proto_grpc::files::StagedFile;
-use rcgen::KeyPair;
+use leasehold_proto_grpc::signer::new_key;
 
 use crate::certs::bundle::{Bundle, Item};
 use crate::certs::ca::{read_key, self_signed};
@@ -95,7 +95,7 @@ impl CaDir {
     pub(super) fn add_ca(&mut self) -> Result<(), CertsError> {
         let next = self.dir.join(NEXT_KEY_FILE);
         if self.stage == Stage::Idle {
-            self.write_key(NEXT_KEY_FILE, &KeyPair::generate()?.serialize_pem())?;
+            self.write_key(NEXT_KEY_FILE, &new_key()?.serialize_pem())?;
             self.stage = Stage::Started;
         }
 

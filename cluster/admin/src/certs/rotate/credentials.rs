@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 
 use leasehold_proto_grpc::files::StagedFile;
 use leasehold_proto_grpc::identity::Identity;
+use leasehold_proto_grpc::signer::new_key;
 use leasehold_proto_grpc::tls::{Origin, certificate_info};
 use rcgen::{KeyPair, PublicKeyData};
 
@@ -140,7 +141,7 @@ impl Credential {
         ca: &CertificateAuthority,
         validity: Validity,
     ) -> Result<Option<String>, CertsError> {
-        let key = KeyPair::generate()?;
+        let key = new_key()?;
         let old = first_certificate(&self.cert)?;
 
         // Keep the time, so that a revocation in the store still applies.

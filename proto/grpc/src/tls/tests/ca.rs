@@ -14,6 +14,7 @@ use rcgen::{
 use tempfile::TempDir;
 
 use crate::identity::{Identity, Role};
+use crate::signer::new_key;
 use crate::tls::TlsFiles;
 
 pub(super) const DAY: i64 = 86_400;
@@ -52,7 +53,7 @@ impl TestCa {
 
     pub(in crate::tls) fn named(name: &str) -> Self {
         let dir = tempfile::tempdir().unwrap();
-        let key = KeyPair::generate().unwrap();
+        let key = new_key().unwrap();
         let mut params = CertificateParams::default();
         params.distinguished_name.push(DnType::CommonName, name);
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
@@ -103,7 +104,7 @@ impl TestCa {
         let serial = self.next_serial;
         self.next_serial += 1;
         params.serial_number = Some(SerialNumber::from(serial));
-        let key = KeyPair::generate().unwrap();
+        let key = new_key().unwrap();
         let certificate = params.signed_by(&key, &self.issuer).unwrap();
         let stem = format!("{cluster}-{role}-{name}");
         let files = TlsFiles {
