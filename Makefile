@@ -40,7 +40,7 @@ test: ## unit tests, scenarios, a few seeds, real processes and released data (O
 	$(if $(filter command%,$(origin SUITE)),$(error Run a long suite with `make test-long SUITE=$(SUITE)`))
 	@scripts/test/run.sh quick "$$ONLY"
 
-test-system: $(NODE_MODULES) ## a short run each of real clients, DNS, RADIUS, the browser, fuzzing and an upgrade (root)
+test-system: $(NODE_MODULES) ## a short run each of real clients, DNS, RADIUS, the browser and fuzzing (root)
 	@scripts/test/run.sh system "$$ONLY"
 
 test-long: $(if $(filter interop,$(SUITE)),$(NODE_MODULES)) ## SUITE=simulation, random, failures, interop, upgrades, timing, load or packages (most need root)

@@ -31,7 +31,6 @@ prepare() { # suite
     system)
         scripts/build/setup.sh namespaces
         scripts/build/setup.sh browser
-        scripts/test/released-binary.sh latest
         scripts/test/fuzz.sh build
         ;;
     random)

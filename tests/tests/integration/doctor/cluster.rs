@@ -254,7 +254,7 @@ fn faults_of_a_running_cluster_are_found_and_a_healthy_one_has_none() {
 }
 
 #[test]
-#[ignore = "suite: system"]
+#[ignore = "suite: upgrades"]
 fn a_frontend_of_the_previous_release_is_flagged() {
     let old = released::program("latest");
     let (mut cluster, _dir) = lay_out(1, &["fe-a", "fe-b"]);

@@ -152,7 +152,7 @@ fn frontend_status(cluster: &mut LocalCluster, program: &Path, name: &str) -> Va
 }
 
 #[test]
-#[ignore = "suite: system"]
+#[ignore = "suite: upgrades"]
 fn rolling_upgrade_from_latest_release_does_not_affect_clients() {
     rolling_upgrade(Timeouts::Generous);
 }
@@ -242,7 +242,7 @@ fn rolling_upgrade(timeouts: Timeouts) {
 }
 
 #[test]
-#[ignore = "suite: system"]
+#[ignore = "suite: upgrades"]
 fn released_frontends_keep_their_clients_when_a_released_backup_is_recovered() {
     let disaster = Disaster::StaleBackup;
     let (mut cluster, _dir) = released_cluster(&program("latest"), Timeouts::Generous);
@@ -295,7 +295,7 @@ fn led_by_an_upgraded_node(old: &Path) -> (LocalCluster, tempfile::TempDir) {
 }
 
 #[test]
-#[ignore = "suite: system"]
+#[ignore = "suite: upgrades"]
 fn a_store_node_that_is_upgraded_first_can_lead_released_ones_and_be_downgraded() {
     let old = program("latest");
     let (mut cluster, dir) = led_by_an_upgraded_node(&old);
