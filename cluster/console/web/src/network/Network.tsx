@@ -77,7 +77,9 @@ export function Network() {
     <button key="load" type="button" className="small" onClick={() => mayReplace(draft) && loadVersion(version)}>
       {`Load ${version}`}
     </button>,
-    about && dateTime(about.at),
+    <div key="at" className="date">
+      {about && dateTime(about.at)}
+    </div>,
     about?.by,
     about?.note,
   ];
