@@ -208,6 +208,21 @@ impl LeasesService {
             .collect()
     }
 
+    /// Returns false if the watcher is gone.
+    async fn send_to_watcher(&self, next: Vec<LeasePiece>, chunks: &ChunkSender) -> bool {
+        let is_incomplete = self.node.replica().lock().machine.may_lack_leases();
+        for chunk in next {
+            let chunk = LeasePiece {
+                is_incomplete,
+                ..chunk
+            };
+            if !send(chunks, Ok(chunk)).await {
+                return false;
+            }
+        }
+        !chunks.is_closed()
+    }
+
     async fn run_watch(
         &self,
         mut selection: Selection,
@@ -300,17 +315,7 @@ impl LeasesService {
             }
             index = index.max(reached.index);
 
-            let is_incomplete = self.node.replica().lock().machine.may_lack_leases();
-            for chunk in next {
-                let chunk = LeasePiece {
-                    is_incomplete,
-                    ..chunk
-                };
-                if !send(chunks, Ok(chunk)).await {
-                    return Ok(());
-                }
-            }
-            if chunks.is_closed() {
+            if !self.send_to_watcher(next, chunks).await {
                 return Ok(());
             }
 
