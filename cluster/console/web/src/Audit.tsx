@@ -1,7 +1,7 @@
 import { getAll, send, useLoad } from "./api";
 import { Button } from "./components/Action";
 import { save } from "./components/files";
-import { Problem } from "./components/Problem";
+import { Message, Problem } from "./components/Problem";
 import { Table } from "./components/Table";
 import { dateTime, plural } from "./format";
 import { useRemembered } from "./remembered";
@@ -61,7 +61,7 @@ const cells = ({
     {subject}
   </div>,
   <div key="result" className="wraps">
-    <span className={`tag ${TONES[result] ?? ""}`}>{result || "unknown"}</span> {reason}{" "}
+    <span className={`tag ${TONES[result] ?? ""}`}>{result || "unknown"}</span> <Message>{reason}</Message>{" "}
     {previous_host_count > 0 && (
       <Button verb="Save previous hosts" subject={subject} work={() => savePreviousHosts(number)} />
     )}

@@ -1,4 +1,5 @@
 import { type ClusterEvent, useCluster } from "./cluster";
+import { Message } from "./components/Problem";
 import { dateTime } from "./format";
 import { useRemembered } from "./remembered";
 
@@ -40,7 +41,11 @@ export function EventList({ events }: { events: ClusterEvent[] }) {
             <time className="quiet">{dateTime(event.time)}</time>
             <span>
               {event.alarm && <span className="tag bad">alarm</span>} <strong>{event.subject}</strong> {event.label}
-              {event.reason && <span className="quiet">: {event.reason}</span>}
+              {event.reason && (
+                <span className="quiet">
+                  : <Message>{event.reason}</Message>
+                </span>
+              )}
             </span>
           </li>
         ))}

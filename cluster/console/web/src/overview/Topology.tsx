@@ -3,6 +3,7 @@ import { type ReactNode, useMemo } from "react";
 import { call } from "../api";
 import { type Frontend, type StoreNode, useCluster } from "../cluster";
 import { ActionButton } from "../components/Action";
+import { Message } from "../components/Problem";
 import { useShowMore } from "../components/Table";
 import { count, duration, latency, plural, rate } from "../format";
 import { dutiesOf, linksByRelationship, servedAloneBy } from "./duties";
@@ -66,7 +67,11 @@ export function Topology() {
                 {links.length > LINKS_SHOWN && ` and ${plural(links.length - LINKS_SHOWN, "other link")}`}
               </p>
             )}
-            {state === "RECOVER" && !problem && <p className="quiet">{reason}</p>}
+            {state === "RECOVER" && !problem && (
+              <p className="quiet">
+                <Message>{reason}</Message>
+              </p>
+            )}
           </Box>
         ))}
       </Column>
