@@ -15,6 +15,12 @@ pub struct LeaseHeader {
     pub confirmation: Confirmation,
 }
 
+/// Most leases expire one valid lifetime after the last contact.
+#[inline]
+fn usual_expiry(contact_ms: u64, valid_secs: u64) -> u64 {
+    contact_ms.wrapping_add(valid_secs * 1000)
+}
+
 impl Lease {
     /// The length of [`Self::numbers`].
     pub const NUMBERS: usize = 13;
@@ -30,7 +36,7 @@ impl Lease {
             self.binding.iaid.0.into(),
             contact,
             self.state_since.as_millis() ^ contact,
-            self.valid_until.as_millis() ^ contact,
+            self.valid_until.as_millis() ^ usual_expiry(contact, self.valid.to_wire().into()),
             self.acked_until.as_millis() ^ contact,
             self.preferred.to_wire().into(),
             self.valid.to_wire().into(),
@@ -84,7 +90,7 @@ impl Lease {
             },
             state,
             state_since: ClusterTime::from_millis(since ^ contact),
-            valid_until: ClusterTime::from_millis(until ^ contact),
+            valid_until: ClusterTime::from_millis(until ^ usual_expiry(contact, valid)),
             preferred: Lifetime::from_wire(preferred as u32),
             valid: Lifetime::from_wire(valid as u32),
             acked_until: ClusterTime::from_millis(acked ^ contact),

@@ -11,7 +11,7 @@ const DUID_LEN_AT: usize = Lease::NUMBERS.div_ceil(2);
 /// Numbers are read and written in whole words, which needs no branches.
 const WORD: usize = 8;
 const LEN_MAX: usize = DUID_LEN_AT + 1 + Lease::NUMBERS * WORD + Duid::LEN_MAX;
-/// Room for a DUID-UUID in a cluster that has run for years.
+/// Room for a DUID-LLT, and usually a DUID-UUID, in a cluster that has run for years.
 const INLINE_LEN: usize = 71;
 
 #[derive(Debug, Clone)]
@@ -125,5 +125,47 @@ impl PackedLease {
             duid,
             numbers,
         )
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use leasehold_proto::time::{ClusterTime, Lifetime};
+    use leasehold_proto::types::{BindingKey, Epoch, Iaid, LinkId, LogIndex};
+    use std::time::Duration;
+
+    #[test]
+    fn a_lease_in_an_old_cluster_needs_no_allocation() {
+        let contact = ClusterTime::from_millis(3 * 365 * 86_400_000);
+        let valid = Lifetime::from_wire(7 * 86_400);
+        let lease = Lease {
+            prefix: Prefix::address(1),
+            pool: PoolId(1),
+            binding: BindingKey {
+                link: LinkId(1000),
+                duid: Duid::new(&[1; 14]).unwrap(),
+                kind: IaKind::Na,
+                iaid: Iaid(u32::MAX),
+            },
+            state: LeaseState::Active,
+            state_since: ClusterTime::from_millis(1),
+            valid_until: contact.after_lifetime(valid),
+            preferred: Lifetime::from_wire(86_400),
+            valid,
+            acked_until: contact + Duration::from_hours(8 * 24),
+            client_last_contact: contact,
+            contact_unix_ms: 1_900_000_000_000,
+            epoch: Epoch(1000),
+            version: LogIndex(3_000_000_000),
+            others_version: LogIndex(2_000_000_000),
+            created: LogIndex(1_000_000_000),
+            confirmation: Confirmation::Confirmed,
+            extra: None,
+        };
+
+        let packed = PackedLease::new(&lease, None);
+        assert!(matches!(packed.body, Body::Inline(_)));
+        assert_eq!(packed.without_extra(), lease);
     }
 }
