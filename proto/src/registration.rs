@@ -24,6 +24,8 @@ pub struct RegistrationUpdate {
     pub valid_until: ClusterTime,
     /// Relay data from the client's message.
     pub extra: Option<LeaseExtra>,
+    /// See [`crate::lease::LeaseUpdate::unix_secs`].
+    pub unix_secs: u32,
 }
 
 /// A registration in the store.
@@ -59,6 +61,7 @@ impl From<&RegistrationUpdate> for v1::Registration {
             duid: update.duid.as_bytes().to_vec(),
             valid_until_ms: update.valid_until.as_millis(),
             relay: relay_to_wire(update.extra.as_ref()),
+            unix_secs: update.unix_secs,
             ..Self::default()
         }
     }
@@ -74,6 +77,7 @@ impl TryFrom<&v1::Registration> for RegistrationUpdate {
             duid: Duid::new(&raw.duid)?,
             valid_until: ClusterTime::from_millis(raw.valid_until_ms),
             extra: extra_from_wire(raw.relay.as_ref(), false, None)?,
+            unix_secs: raw.unix_secs,
         })
     }
 }
@@ -89,6 +93,7 @@ impl From<&Registration> for v1::Registration {
             epoch: registration.epoch.0,
             version: registration.version.0,
             relay: relay_to_wire(registration.extra.as_ref()),
+            unix_secs: 0,
         }
     }
 }
@@ -103,6 +108,7 @@ impl TryFrom<&v1::Registration> for Registration {
             duid,
             valid_until,
             extra,
+            ..
         } = raw.try_into()?;
         Ok(Self {
             address,

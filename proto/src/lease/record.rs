@@ -142,7 +142,7 @@ pub struct Lease {
     /// Client last transaction time (CLT).
     pub client_last_contact: ClusterTime,
     /// When the client was last heard at the place in `extra`, by the leader's wall clock. Cluster time cannot tell a
-    /// contact during a store outage from one after it. Only routes use this, so it is 0 for an address, or if unknown.
+    /// contact during a store outage from one after it. 0 if unknown. No promise depends on it.
     pub contact_unix_ms: u64,
     /// The session that made the last change, or `Epoch::NONE` for the store.
     pub epoch: Epoch,
@@ -214,7 +214,7 @@ pub struct LeaseUpdate {
     pub base_version: LogIndex,
     /// The promise answers a Request, or a Solicit with Rapid Commit. Only hooks use this.
     pub requested: bool,
-    /// When the frontend made the change, by the leader's wall clock. 0 if unknown. Only the lease history uses this.
+    /// When the frontend made the change, by the leader's wall clock. 0 if unknown. Only the history and hooks use this.
     pub unix_secs: u32,
     /// See [`Lease::contact_unix_ms`].
     pub contact_unix_ms: u64,

@@ -9,6 +9,8 @@ use leasehold_proto::types::{Duid, Prefix};
 use leasehold_proto::v1::{Change, ChangeKind, Holder, Holding, TimeSpan};
 use leasehold_store_core::machine::RENEWAL_STEP_MS;
 
+use crate::history_record;
+
 /// Maximum assignments per response.
 pub const ASSIGNMENTS_MAX: usize = 10_000;
 /// Maximum open assignments of an address checked when another starts. A host has one per IAID.
@@ -117,6 +119,7 @@ impl Assignments {
     /// Adds a change. Changes to one address must be added in order.
     pub fn push(&mut self, change: Change) {
         let kind = change.kind();
+        let made_unix_ms = history_record::made_unix_ms(&change);
         let Some(holder) = change.holder else { return };
         let key = key(&holder);
 
@@ -144,11 +147,11 @@ impl Assignments {
 
         if is_fixed && kind == ChangeKind::Ended {
             // The lease ends for every DUID and IAID that has had it, but the end is recorded only for the last.
-            self.end_others(&key, change.at_unix_ms, |_| true);
+            self.end_others(&key, made_unix_ms, |_| true);
         } else if is_fixed && starts {
             // A fixed lease replaces the pool's lease of the address, whose router may have moved to this line. Another
             // router on the same line keeps its lease, which may outlast this one.
-            self.end_others(&key, change.at_unix_ms, |old| {
+            self.end_others(&key, made_unix_ms, |old| {
                 is_from_pool(old) && !is_on_line_of(old, &holder)
             });
         }
@@ -171,7 +174,7 @@ impl Assignments {
             },
             // The client has moved to another line, which ends one assignment and starts the next.
             Some(old) if old.holder.as_ref().and_then(line_ids) != line_ids(&holder) => {
-                new.from_unix_ms = change.at_unix_ms.min(new.until_unix_ms);
+                new.from_unix_ms = made_unix_ms.max(old.from_unix_ms).min(new.until_unix_ms);
                 self.end(
                     Holding {
                         until_unix_ms: new.from_unix_ms,
@@ -195,7 +198,7 @@ impl Assignments {
                 }
                 Holding {
                     holder: Some(holder),
-                    from_unix_ms: change.at_unix_ms,
+                    from_unix_ms: made_unix_ms,
                     ..new
                 }
             }
@@ -247,7 +250,7 @@ impl Assignments {
                 self.record_end(key);
                 self.end(
                     Holding {
-                        until_unix_ms: at_unix_ms,
+                        until_unix_ms: at_unix_ms.max(old.from_unix_ms),
                         ..old
                     },
                     "ended",

@@ -7,6 +7,8 @@ use leasehold_proto::v1::{self, ChangeKind, IaKind};
 use serde::Serialize;
 use sha2::Sha256;
 
+use crate::history_record;
+
 /// How many hexadecimal digits of a hash are kept.
 const HASH_DIGITS: usize = 32;
 
@@ -40,6 +42,8 @@ pub struct ClientView {
 pub struct ChangeView {
     pub at: Option<String>,
     pub id: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub made_at: Option<String>,
     pub change: &'static str,
     #[serde(flatten)]
     pub holder: ClientView,
@@ -89,6 +93,8 @@ impl From<&v1::Change> for ChangeView {
         Self {
             at: format_timestamp(change.at_unix_ms),
             id: format!("{}-{}-{}", change.at_unix_ms, change.index, change.place),
+            made_at: format_timestamp(history_record::made_unix_ms(change))
+                .filter(|_| change.delay_ms != 0),
             change: match change.kind() {
                 ChangeKind::Leased => "leased",
                 ChangeKind::Renewed => "renewed",

@@ -13,9 +13,6 @@ use leasehold_store_core::machine::{Change, ChangedRecord};
 /// log format 4 then stays the same, unless there was a real outage.
 const CORRECTION_MIN_MS: u64 = 1000;
 
-/// A frontend's own time, which is in whole seconds, dates a change that was reported at least this much later.
-const LATE_REPORT_MS: u64 = 2000;
-
 /// One instant in both cluster time and wall-clock time.
 #[derive(Debug, Clone, Copy)]
 pub struct Clocks {
@@ -34,6 +31,12 @@ impl Clocks {
                 .saturating_sub(self.time.as_millis()),
         }
     }
+}
+
+/// When a change happened, which is before it was recorded if a frontend could not reach the store.
+#[must_use]
+pub fn made_unix_ms(change: &v1::Change) -> u64 {
+    change.at_unix_ms.saturating_sub(change.delay_ms)
 }
 
 /// What leases and registrations have in common.
@@ -147,12 +150,12 @@ pub fn fill(
     };
     record.until_unix_ms = now.unix_ms_at(end);
 
-    let made_unix_ms = u64::from(change.unix_secs) * 1000;
-    if made_unix_ms != 0 && made_unix_ms + LATE_REPORT_MS <= now.unix_ms {
+    let made_unix_ms = change.made_unix_ms;
+    record.delay_ms = 0;
+    if (1..now.unix_ms).contains(&made_unix_ms) {
         // After an outage of the store, cluster time dates both ends too late.
-        if change.kind != ChangeKind::Renewed {
-            record.since_unix_ms = record.since_unix_ms.min(made_unix_ms);
-        }
+        record.delay_ms = now.unix_ms - made_unix_ms;
+        record.since_unix_ms = record.since_unix_ms.min(made_unix_ms);
         if !is_ongoing {
             record.until_unix_ms = made_unix_ms;
         }

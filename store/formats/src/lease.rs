@@ -8,6 +8,7 @@ use schemars::JsonSchema;
 use serde::Serialize;
 
 use crate::history::{ClientView, hex, non_empty};
+use crate::history_record;
 use crate::wall_clock::{WallClock, whole_seconds};
 use leasehold_model::relay_path;
 use leasehold_model::search::Identifiers;
@@ -45,7 +46,7 @@ pub struct ClientLease {
     pub preferred_lifetime_secs: Option<u32>,
     /// As last sent to the client.
     pub valid_lifetime_secs: Option<u32>,
-    /// When the lease entered its state.
+    /// When the store recorded the state.
     pub state_since: Option<String>,
     /// When the client's last message arrived.
     pub client_last_contact: Option<String>,
@@ -113,8 +114,7 @@ impl From<&v1::LeaseInfo> for ClientLease {
             preferred_lifetime_secs: finite(lease.preferred_lifetime_secs),
             valid_lifetime_secs: finite(lease.valid_lifetime_secs),
             state_since: clock.text(lease.state_since_ms),
-            // During a store outage, a frontend's estimate of cluster time runs ahead.
-            client_last_contact: clock.text(lease.client_last_contact_ms.min(info.cluster_time_ms)),
+            client_last_contact: last_contact_unix_ms(info).and_then(whole_seconds),
             frontend: non_empty(info.frontend.clone()),
             version: (lease.version > 0).then_some(lease.version),
             reconfigure: lease.reconfigure,
@@ -165,12 +165,13 @@ impl ClientLease {
     /// The lease after a change in the history, which does not record every field. `None` for a registration.
     #[must_use]
     pub fn of_change(change: &v1::Change) -> Option<Self> {
+        let made_unix_ms = history_record::made_unix_ms(change);
         let (state, since) = match change.kind() {
-            ChangeKind::Leased => ("active", change.at_unix_ms),
+            ChangeKind::Leased => ("active", made_unix_ms),
             ChangeKind::Renewed => ("active", change.since_unix_ms),
-            ChangeKind::Expired => ("expired", change.at_unix_ms),
-            ChangeKind::Declined => ("abandoned", change.at_unix_ms),
-            _ => ("released", change.at_unix_ms),
+            ChangeKind::Expired => ("expired", made_unix_ms),
+            ChangeKind::Declined => ("abandoned", made_unix_ms),
+            _ => ("released", made_unix_ms),
         };
 
         let lease = Self::recorded(change.holder.as_ref()?, state, since, change.until_unix_ms)?;
@@ -208,6 +209,19 @@ impl ClientLease {
             ..Self::of_client(holder, &Identifiers::of_holder(holder))
         })
     }
+}
+
+/// When a lease's client was last heard.
+#[must_use]
+pub fn last_contact_unix_ms(info: &v1::LeaseInfo) -> Option<u64> {
+    let lease = info.lease.as_ref()?;
+    if lease.contact_unix_ms != 0 {
+        return Some(lease.contact_unix_ms);
+    }
+
+    // During a store outage, a frontend's estimate of cluster time runs ahead.
+    let contact_ms = lease.client_last_contact_ms.min(info.cluster_time_ms);
+    WallClock::of_response(&info.clock, info.cluster_time_ms, info.unix_ms).unix_ms(contact_ms)
 }
 
 /// A client's MAC address with colons, if it is known.

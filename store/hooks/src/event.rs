@@ -87,7 +87,8 @@ impl Event {
         data["resource"] = json!(lease);
 
         let kind = format!("lease.{}", self.kind.name());
-        json!({ "id": self.id, "type": kind, "timestamp": change.at, "data": data })
+        let timestamp = change.made_at.or(change.at);
+        json!({ "id": self.id, "type": kind, "timestamp": timestamp, "data": data })
     }
 }
 

@@ -1,5 +1,6 @@
 //! The calls that Kea's `run_script` hook makes, with their arguments and environment variables.
 
+use leasehold_store_formats::history_record;
 use serde_json::{Value, json};
 
 use crate::event::{Event, EventType, colon_hex, plain_text};
@@ -120,7 +121,7 @@ fn lease(event: &Event, data: &Value, state: &str) -> Value {
         EventType::Expired => {
             (event.change.until_unix_ms / 1000).saturating_sub(event.valid_lifetime_secs.into())
         }
-        _ => event.change.at_unix_ms / 1000,
+        _ => history_record::made_unix_ms(&event.change) / 1000,
     };
 
     json!({

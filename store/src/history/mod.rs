@@ -18,6 +18,6 @@ pub use config::{HistoryConfig, HistoryError, LinesConfig, LinesTarget};
 pub(crate) use disk::DAY_MS;
 pub(crate) use leasehold_store_formats::assignments::ASSIGNMENTS_MAX;
 pub use leasehold_store_formats::assignments::HistoryQuery;
-pub use leasehold_store_formats::history_record::{Clocks, change};
+pub use leasehold_store_formats::history_record::{Clocks, change, made_unix_ms};
 pub(crate) use leasehold_store_formats::spans;
 pub use recorder::{AppliedChanges, History, HistoryMetrics};

@@ -80,7 +80,7 @@ fn payload(replica: &Replica, HookEvent { lease, row, .. }: HookEvent) -> Option
     let record = ChangedRecord::Lease(Arc::clone(&lease), None);
     let change = history::change(
         &Change {
-            unix_secs: 0,
+            made_unix_ms: row.made_unix_ms,
             kind,
             record,
             frontend: None,
@@ -94,7 +94,7 @@ fn payload(replica: &Replica, HookEvent { lease, row, .. }: HookEvent) -> Option
         is_start: (session.cluster_id, session.index, session.place)
             == (row.cluster_id, row.index, row.place),
         session,
-        unix_ms: row.unix_ms,
+        unix_ms: history::made_unix_ms(&change),
         prefix: lease.prefix,
         change: kind,
         client: client_of(&lease, &row.link),

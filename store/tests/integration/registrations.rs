@@ -20,6 +20,7 @@ fn update(frontend: &Frontend, last: u16, client: u8) -> RegistrationUpdate {
         duid: Duid::new(&[0, 3, 0, 1, client]).unwrap(),
         valid_until: now + Duration::from_secs(3600),
         extra: None,
+        unix_secs: 0,
     }
 }
 

@@ -116,6 +116,7 @@ async fn search_follows_every_kind_of_record() {
         duid: Duid::from_ethernet([2, 0, 0, 0, 0, 9]),
         valid_until: direct.valid_until,
         extra: None,
+        unix_secs: 0,
     };
     a.send(|batch| batch.updates = updates).await;
     a.send(|batch| {

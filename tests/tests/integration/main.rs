@@ -29,6 +29,7 @@ mod lookups;
 mod membership;
 mod monitoring;
 mod options_only;
+mod outage_times;
 mod process;
 mod reference;
 mod rejoin;

@@ -27,11 +27,12 @@ pub(super) async fn run(
     let now_ms = response.cluster_time_ms;
     let clock = WallClock::of_response(&response.clock, now_ms, 0);
     global.render_timed(&response.conflicts, &clock, |conflicts| {
-        format_table(conflicts, now_ms)
+        format_table(conflicts, &clock, now_ms)
     })
 }
 
-fn format_table(conflicts: &[v1::ConflictInfo], now_ms: u64) -> String {
+fn format_table(conflicts: &[v1::ConflictInfo], clock: &WallClock, now_ms: u64) -> String {
+    let unix_ms = |at_ms| clock.unix_ms(at_ms).unwrap_or(0);
     let mut rows = table([
         "number",
         "detected",
@@ -45,7 +46,7 @@ fn format_table(conflicts: &[v1::ConflictInfo], now_ms: u64) -> String {
     for conflict in conflicts {
         rows.add_row([
             conflict.number.to_string(),
-            ago(now_ms, conflict.at_ms),
+            ago(unix_ms(now_ms), unix_ms(conflict.at_ms)),
             conflict.kind.clone(),
             conflict
                 .prefix

@@ -478,6 +478,7 @@ impl Admin for Node {
             since_ms: 1_000,
             epoch: 7,
             version: 9,
+            unix_secs: 0,
         };
         let info = v1::RegistrationInfo {
             registration: Some(registration),

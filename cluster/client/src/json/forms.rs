@@ -122,6 +122,7 @@ pub(super) const HIDDEN: &[&str] = &[
     "PoolPiece.cluster_time_ms",
     "PreviousSession.cluster_time_ms",
     "Registration.link",
+    "Registration.unix_secs",
     "StatusAnswer.clock",
     "StatusAnswer.cluster_time_ms",
     "VersionNote.origin",

@@ -98,7 +98,7 @@ fn round_trip(change: &Value) -> Result<Value, String> {
 fn values_are_written_as_people_write_them() {
     let change = json!({
         "at": "2026-03-01T13:30:00.250Z", "since": null, "until": NEVER,
-        "index": 7, "place": 0, "kind": "leased", "frontend": "", "is_inherited": true,
+        "index": 7, "place": 0, "kind": "leased", "frontend": "", "is_inherited": true, "delay_ms": 2500,
         "holder": {
             "prefix": "2001:db8:100::/56", "duid": "0003000102005e100001", "kind": "pd", "iaid": 1,
             "link": "lan", "pool": "lan", "client_interface": "18446744073709551615",

@@ -176,7 +176,7 @@ rules_since! { 7:
     allows_large_networks,
     /// A host keeps its leased prefix while the enlarged one waits for other clients.
     keeps_prefix_until_enlarged,
-    /// A prefix's lease records the wall-clock time of the last contact.
+    /// Contacts with clients, and changes that are reported late, are dated by the frontend's wall clock.
     dates_contacts,
 }
 

@@ -264,8 +264,8 @@ pub struct Change {
     pub record: ChangedRecord,
     /// The frontend that reported the change, or `None` if the store made it.
     pub frontend: Option<FrontendId>,
-    /// When that frontend made the change. 0 if unknown.
-    pub unix_secs: u32,
+    /// When that frontend made the change, if it reported it late. Otherwise 0.
+    pub made_unix_ms: u64,
 }
 
 /// An entry's change to the held lease of an address or prefix. At least one side is `Some`.

@@ -15,6 +15,8 @@ const HAS_PREFIX: u64 = 2;
 const HAS_PATH: u64 = 4;
 /// The prefix length shares a number with the flags.
 const FLAG_BITS: u32 = 3;
+/// Since format 7, so does the delay, above the length's eight bits.
+const DELAY_SHIFT: u32 = FLAG_BITS + u8::BITS;
 
 /// A block that has not been written yet.
 pub(crate) struct Block {
@@ -123,6 +125,7 @@ fn fields(change: &Change) -> Fields<'_> {
     let prefix = holder.prefix.as_ref();
     let path = holder.path.as_ref();
     let flags = (u64::from(change.is_inherited) * IS_INHERITED)
+        | change.delay_ms << DELAY_SHIFT
         | path.map_or(0, |_| HAS_PATH)
         | prefix.map_or(0, |prefix| {
             HAS_PREFIX | u64::from(prefix.length_bits) << FLAG_BITS
@@ -195,7 +198,7 @@ fn from_fields(
     let holder = Holder {
         prefix: (flags & HAS_PREFIX != 0).then_some(Prefix {
             address,
-            length_bits: narrow(flags >> FLAG_BITS)?,
+            length_bits: narrow((flags >> FLAG_BITS) & u64::from(u8::MAX))?,
         }),
         duid,
         kind: narrow(ia_kind)?.cast_signed(),
@@ -215,6 +218,7 @@ fn from_fields(
         until_unix_ms,
         frontend: String::from_utf8(frontend).ok()?,
         is_inherited: flags & IS_INHERITED != 0,
+        delay_ms: flags >> DELAY_SHIFT,
     })
 }
 

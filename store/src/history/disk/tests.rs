@@ -62,6 +62,7 @@ impl Random {
             until_unix_ms: u64::MAX >> self.below(64),
             frontend: self.below(2).to_string(),
             is_inherited: self.below(2) == 0,
+            delay_ms: u64::from(self.below(2)) << self.below(42),
         }
     }
 }

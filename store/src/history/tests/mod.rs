@@ -103,7 +103,7 @@ fn entry(hour: u64, kind: ChangeKind, client: u8, port: &[u8]) -> AppliedChanges
     };
     let frontend = (kind != Expired).then(|| FrontendId::new("fe-a").unwrap());
     let changes = vec![Change {
-        unix_secs: 0,
+        made_unix_ms: 0,
         kind,
         record: ChangedRecord::Lease(Arc::new(lease), None),
         frontend,

@@ -500,7 +500,7 @@ fn current_state(
     let change = |(kind, record)| {
         history::change(
             &Change {
-                unix_secs: 0,
+                made_unix_ms: 0,
                 kind,
                 record,
                 frontend: None,

@@ -232,12 +232,13 @@ pub(super) fn to_wire(
         ClusterTime::NEVER => Lifetime::INFINITE,
         until => Lifetime::from_duration_floor(until.saturating_since(now)).min(lease.valid),
     };
-    let silent_secs =
+    let elapsed_secs =
         Lifetime::from_duration_floor(now.saturating_since(lease.client_last_contact)).to_wire();
     let preferred_secs = lease
         .preferred
         .finite_secs()
-        .map_or(u32::MAX, |secs| secs.saturating_sub(silent_secs));
+        .map_or(u32::MAX, |secs| secs.saturating_sub(elapsed_secs));
+    let silent_ms = silence_ms(lease, at, wall_clock);
 
     let link = network.and_then(|network| network.link(lease.binding.link));
     let path = lease
@@ -273,8 +274,8 @@ pub(super) fn to_wire(
             .map(Into::into),
         preferred_left_secs: preferred_secs.min(valid.to_wire()),
         valid_left_secs: valid.to_wire(),
-        silent_secs,
-        silent_ms: silence_ms(lease, at, wall_clock),
+        silent_secs: u32::try_from(silent_ms / 1000).unwrap_or(u32::MAX),
+        silent_ms,
         relay,
         path,
         name: name.filter(|name| !name.is_cleared()),

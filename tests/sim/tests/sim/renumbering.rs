@@ -326,7 +326,7 @@ impl Provider {
                 history[&prefix]
             );
 
-            // A deprecated prefix is not extended, and a move during an outage is dated by its commit.
+            // A deprecated prefix is not extended, and a move during an outage is dated by its last contact.
             let is_current = self.subscribers[usize::from(number)].prefix == Some(prefix);
             let is_at_bng = |path: &&v1::RelayPath| u16::from(path.link_address[5]) == bng;
             assert!(

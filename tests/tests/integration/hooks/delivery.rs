@@ -83,7 +83,7 @@ impl Endpoint {
 }
 
 /// Starts a cluster with one frontend, since two may both assign a lease to a client on a busy machine.
-pub(super) fn serve(cluster: &mut LocalCluster) {
+pub(crate) fn serve(cluster: &mut LocalCluster) {
     cluster.start_all().unwrap();
     let network = cluster.layout().dir().join("network.toml");
     std::fs::write(&network, NETWORK).unwrap();
@@ -91,7 +91,7 @@ pub(super) fn serve(cluster: &mut LocalCluster) {
     cluster.wait_serving(&["fe-a"]).unwrap();
 }
 
-pub(super) fn wait_for_hook(
+pub(crate) fn wait_for_hook(
     cluster: &mut LocalCluster,
     name: &str,
     check: impl Fn(&Value) -> bool,

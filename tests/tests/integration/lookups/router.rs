@@ -76,7 +76,7 @@ impl Router {
         duid
     }
 
-    pub(super) fn address(&self) -> String {
+    pub(crate) fn address(&self) -> String {
         self.leases(code::IA_NA).trim_end_matches("/128").to_owned()
     }
 

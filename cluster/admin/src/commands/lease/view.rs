@@ -5,7 +5,8 @@ use leasehold_common::table::{or_dash, table, text};
 use leasehold_proto::time::format_millis;
 use leasehold_proto::v1;
 use leasehold_store_core::lookups::answer::is_answer_name;
-use leasehold_store_formats::lease::ClientLease;
+use leasehold_store_formats::lease::{ClientLease, last_contact_unix_ms};
+use leasehold_store_formats::wall_clock::WallClock;
 
 use crate::view::{ago, time_until};
 
@@ -41,6 +42,11 @@ pub(crate) fn format_details(info: &v1::LeaseInfo, wide: bool) -> String {
     let lease = ClientLease::from(info);
     let record = info.lease.clone().unwrap_or_default();
     let now = info.cluster_time_ms;
+    // Cluster time omits outages, so times in the past are compared on the wall clock.
+    let clock = WallClock::of_response(&info.clock, now, info.unix_ms);
+    let now_unix_ms = clock.unix_ms(now).unwrap_or(0).max(info.unix_ms);
+    let since = |unix_ms: Option<u64>| ago(now_unix_ms, unix_ms.unwrap_or(now_unix_ms));
+
     let changed_by = match (&lease.frontend, record.epoch) {
         (Some(frontend), _) => frontend.clone(),
         (None, 0) => "the store or an operator".to_owned(),
@@ -54,7 +60,7 @@ pub(crate) fn format_details(info: &v1::LeaseInfo, wide: bool) -> String {
             format!(
                 "{}, changed {}",
                 state(&lease),
-                ago(now, record.state_since_ms)
+                since(clock.unix_ms(record.state_since_ms))
             ),
         ),
         ("valid", valid(info)),
@@ -70,7 +76,7 @@ pub(crate) fn format_details(info: &v1::LeaseInfo, wide: bool) -> String {
             "client",
             format!("duid {}, ia_{} {}", lease.duid, lease.ia, lease.iaid),
         ),
-        ("last contact", ago(now, record.client_last_contact_ms)),
+        ("last contact", since(last_contact_unix_ms(info))),
         ("link", lease.link.clone()),
         ("pool", origin(&lease)),
         ("changed by", changed_by),

@@ -288,12 +288,11 @@ impl DirtyQueue {
 
     /// Notes that a record's queued promise answers a message in the current batch.
     pub(super) fn mark_contact(&mut self, records: &Records, at: u32) {
-        let time = self.time;
+        let unix_ms = self.time.unix_ms;
         if let Some(record) = records.get(at)
-            && let Some(binding) = records.binding_of(at)
             && let Some(queued) = self.get_mut(record.dirty_at())
         {
-            queued.contact_unix_ms = time.contact_unix_ms(binding.kind);
+            queued.contact_unix_ms = unix_ms;
         }
     }
 

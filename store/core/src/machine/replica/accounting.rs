@@ -49,7 +49,10 @@ impl Machine {
                 cluster_id: event.cluster_id,
                 index: event.index,
                 place: event.place,
-                start_unix_ms: event.unix_ms,
+                start_unix_ms: match event.made_unix_ms {
+                    0 => event.unix_ms,
+                    made_unix_ms => made_unix_ms,
+                },
                 user: self.radius_user(lease),
                 start_number: number,
                 interim_number: 0,

@@ -5,6 +5,7 @@
 
 use super::Machine;
 use crate::machine::outcome::{Change, ChangedRecord, HeldChange};
+use crate::machine::rules::report_time;
 use crate::machine::tables::HookTable;
 use leasehold_model::network::auto::configured_name;
 use leasehold_proto::lease::Lease;
@@ -19,6 +20,8 @@ struct LeaseEvent {
     lease: Arc<Lease>,
     /// The frontend that caused the event, if one did.
     frontend: Option<FrontendId>,
+    /// See [`Change::made_unix_ms`].
+    made_unix_ms: u64,
 }
 
 impl LeaseEvent {
@@ -88,6 +91,7 @@ impl Machine {
                     .unwrap_or_default(),
                 session: None,
                 requested: is_requested,
+                made_unix_ms: event.made_unix_ms,
             };
 
             for Recipient { id, is_accounting } in recipients {
@@ -213,6 +217,7 @@ impl Machine {
                     kind: change.kind,
                     lease: Arc::clone(lease),
                     frontend: change.frontend.clone(),
+                    made_unix_ms: change.made_unix_ms,
                 });
             }
         }
@@ -235,6 +240,7 @@ impl Machine {
             }
         }
 
+        date_assignments(&mut events, changes);
         events
     }
 
@@ -245,6 +251,7 @@ impl Machine {
             kind,
             lease,
             frontend: session.map(|session| session.frontend.clone()),
+            made_unix_ms: 0,
         }
     }
 
@@ -260,7 +267,12 @@ impl Machine {
             if !new.epoch.is_none()
                 && (old.valid_until, &old.extra) != (new.valid_until, &new.extra)
             {
-                events.push(self.reported_event(ChangeKind::Renewed, Arc::clone(new)));
+                // The history omits most renewals, so the lease has to date this one.
+                let mut event = self.reported_event(ChangeKind::Renewed, Arc::clone(new));
+                if new.contact_unix_ms != old.contact_unix_ms {
+                    event.made_unix_ms = report_time::if_late(&self.cluster, new.contact_unix_ms);
+                }
+                events.push(event);
             }
             return;
         }
@@ -275,11 +287,33 @@ impl Machine {
                 kind,
                 lease: Arc::clone(old),
                 frontend: None,
+                made_unix_ms: 0,
             });
         }
 
         if let Some(new) = new {
             events.push(self.reported_event(ChangeKind::Leased, Arc::clone(new)));
+        }
+    }
+}
+
+/// Gives the assignments that were reported late the times that they have in the history.
+fn date_assignments(events: &mut [LeaseEvent], changes: &[Change]) {
+    let mut starts = BTreeMap::new();
+    for change in changes {
+        if let ChangedRecord::Lease(lease, _) = &change.record
+            && change.kind == ChangeKind::Leased
+            && change.made_unix_ms != 0
+        {
+            starts.insert((lease.prefix, &lease.binding), change.made_unix_ms);
+        }
+    }
+
+    for event in events {
+        if event.kind == ChangeKind::Leased
+            && let Some(unix_ms) = starts.get(&(event.lease.prefix, &event.lease.binding))
+        {
+            event.made_unix_ms = *unix_ms;
         }
     }
 }

@@ -178,11 +178,15 @@ fn push_change(
 ) {
     if let Some(changes) = &mut activity.changes {
         let frontend = sessions.get(&epoch).map(|session| session.frontend.clone());
+        let made_unix_ms = match kind {
+            ChangeKind::Renewed => activity.late_report.contact_unix_ms,
+            _ => activity.late_report.change_unix_ms,
+        };
         changes.push(Change {
             kind,
             record,
             frontend,
-            unix_secs: activity.update_unix_secs,
+            made_unix_ms,
         });
     }
 }

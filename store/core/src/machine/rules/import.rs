@@ -470,6 +470,9 @@ impl ImportChecker<'_> {
             client_last_contact: old.client_last_contact.max(new.client_last_contact),
             ..old.clone()
         };
+        if new.client_last_contact > old.client_last_contact {
+            merged.contact_unix_ms = 0;
+        }
         if is_untouched_import(old) && new.extra.is_some() {
             merged.extra.clone_from(&new.extra);
         }

@@ -20,5 +20,6 @@ pub(crate) mod ranges;
 pub(crate) mod reconfigure;
 pub(crate) mod recovery;
 pub(crate) mod registrations;
+pub(crate) mod report_time;
 pub(crate) mod sessions;
 pub(crate) mod time_shift;

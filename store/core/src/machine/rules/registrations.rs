@@ -16,8 +16,10 @@ use super::changes::{record_registration, record_registration_end};
 use super::membership::{link_concerns, relationships_on};
 use super::time_shift::TimeShift;
 use crate::machine::outcome::{Applied, Audience};
+use crate::machine::rules::report_time;
 use crate::machine::tables::{
-    Activity, Cluster, LeaseTable, PoolTable, RegistrationTable, SessionTable, Timer, Timers,
+    Activity, Cluster, LateReport, LeaseTable, PoolTable, RegistrationTable, SessionTable, Timer,
+    Timers,
 };
 use leasehold_model::session::StoreEvent;
 use leasehold_proto::lease::{Lease, LeaseState};
@@ -49,7 +51,10 @@ impl Registrar<'_> {
         for update in updates {
             if self.may_register(epoch, update) {
                 self.activity.counters.registrations += 1;
+                self.activity.late_report =
+                    report_time::of_registration(self.cluster, update.unix_secs);
                 self.register(epoch, update, out);
+                self.activity.late_report = LateReport::default();
             } else {
                 self.activity.counters.registrations_refused += 1;
                 let recorded = match self.registrations.get(&update.address) {

@@ -14,8 +14,8 @@ pub(crate) struct Activity {
     pub(crate) changes: Option<Vec<Change>>,
     /// The leases that the entry promises in response to a Request, if there are hooks.
     pub(crate) requested: Option<BTreeSet<Prefix>>,
-    /// The time of the frontend's update that is being applied, or else 0.
-    pub(crate) update_unix_secs: u32,
+    /// The times of the frontend's update that is being applied.
+    pub(crate) late_report: LateReport,
     /// Active pool leases for which the history shows a fixed lease instead.
     pub(crate) overlaid: BTreeSet<Prefix>,
 }
@@ -36,6 +36,15 @@ impl Activity {
             requested.insert(update.prefix);
         }
     }
+}
+
+/// The times of an update that was reported late. Each is 0 if it is unknown, or about the time of the log entry.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct LateReport {
+    /// Dates a start or an end.
+    pub(crate) change_unix_ms: u64,
+    /// Dates a renewal, of which the update has only the last.
+    pub(crate) contact_unix_ms: u64,
 }
 
 /// Counters since process start.

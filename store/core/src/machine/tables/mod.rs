@@ -35,7 +35,7 @@ pub use leases::slab::SharedLease;
 pub use names::{NameCounts, ZoneQueues};
 pub use row_key::lease_of_row;
 
-pub(super) use activity::Activity;
+pub(super) use activity::{Activity, LateReport};
 pub(super) use cluster::{Cluster, Identity, Reconfigure};
 pub(super) use credentials::Credentials;
 pub(super) use data_loss::DataLossTable;

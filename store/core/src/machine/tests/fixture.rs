@@ -1,7 +1,7 @@
 //! Test fixture: a state machine with a manual clock, two partners and automatic batch numbering.
 
 use crate::machine::{
-    Applied, Audience, Bootstrap, Command, CommandBatch, Event, FORMAT_VERSION, Machine,
+    Applied, Audience, Bootstrap, Change, Command, CommandBatch, Event, FORMAT_VERSION, Machine,
     NetworkPlans, Outcome, invariants,
 };
 use leasehold_model::range_block::RangeBlock;
@@ -36,7 +36,7 @@ pub(super) struct Fixture {
     index: u64,
     now_ms: u64,
     sequences: BTreeMap<Epoch, u64>,
-    changes: Vec<v1::ChangeKind>,
+    pub(super) changes: Vec<Change>,
 }
 
 pub(super) fn bits(text: &str) -> u128 {
@@ -179,8 +179,7 @@ impl Fixture {
         let (applied, changes) = self
             .machine
             .apply_planned(index, &batch, &mut networks, true);
-        self.changes
-            .extend(changes.iter().map(|change| change.kind));
+        self.changes.extend(changes);
         invariants::check(&self.machine).unwrap();
         assert!(
             applied.rows.iter().is_sorted_by(|one, next| one.0 < next.0),
@@ -191,7 +190,7 @@ impl Fixture {
 
     /// The changes for the history since the last call.
     pub(super) fn take_changes(&mut self) -> Vec<v1::ChangeKind> {
-        std::mem::take(&mut self.changes)
+        self.changes.drain(..).map(|change| change.kind).collect()
     }
 
     pub(super) fn configure(&mut self, network: &v1::Network) -> Applied {

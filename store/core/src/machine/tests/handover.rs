@@ -228,6 +228,7 @@ fn registrations_are_matched_by_address_and_keep_their_remaining_time() {
         duid: binding.duid,
         valid_until,
         extra: None,
+        unix_secs: 0,
     }];
     let part = Handover {
         cluster: old.machine.cluster_id(),

@@ -137,6 +137,52 @@ fn an_accounting_session_lasts_from_the_first_event_to_the_end_of_the_lease() {
 }
 
 #[test]
+fn a_late_report_has_the_times_of_its_frontend() {
+    let mut fx = Fixture::new();
+    fx.apply(vec![Command::PutHook(HookSettings {
+        accounting: true,
+        ..settings("radius")
+    })]);
+    let a = fx.open("a");
+    fx.grant(a, 2);
+
+    // The time of the update's first change, and of its last contact. The last report is prompt.
+    fx.unix_ms = 100_000;
+    for (kind, unix_secs, contact_unix_ms) in [
+        (UpdateKind::Promise, 10, 15_000),
+        (UpdateKind::Promise, 20, 25_000),
+        (UpdateKind::Release, 30, 0),
+        (UpdateKind::Promise, 99, 99_500),
+    ] {
+        fx.wait(1);
+        let update = LeaseUpdate {
+            unix_secs,
+            contact_unix_ms,
+            ..fx.update(kind, address(0x10), 1)
+        };
+        fx.report(a, update).unwrap();
+    }
+
+    let times = fx.machine.hooks().events_from(1, 0).map(|event| {
+        let session = event.row.session.as_ref().unwrap();
+        (
+            event.row.kind(),
+            event.row.made_unix_ms,
+            session.start_unix_ms,
+        )
+    });
+    assert_eq!(
+        Vec::from_iter(times),
+        [
+            (Leased, 10_000, 10_000),
+            (Renewed, 25_000, 10_000),
+            (Released, 30_000, 10_000),
+            (Leased, 0, 100_000)
+        ]
+    );
+}
+
+#[test]
 fn renewals_do_not_displace_a_start_or_a_stop() {
     let mut fx = Fixture::new();
     fx.apply(vec![Command::PutHook(HookSettings {

@@ -35,6 +35,7 @@ fn update(fx: &Fixture, last: u16, client: u8, secs: u64) -> RegistrationUpdate 
             fx.now() + Duration::from_secs(secs)
         },
         extra: None,
+        unix_secs: 0,
     }
 }
 
@@ -533,4 +534,20 @@ fn the_addresses_of_servers_and_relays_count_as_set_aside() {
     pools.update_skipped(&fx.machine, reported.into_iter());
     pools.count(&fx.machine);
     assert_eq!(pools.set_aside(fx.pool()), 2);
+}
+
+#[test]
+fn a_late_report_has_the_time_of_its_frontend() {
+    let (mut fx, a, _) = setup();
+    fx.unix_ms = 100_000;
+    for (unix_secs, lifetime_secs) in [(10, 100), (20, 0), (99, 100)] {
+        let update = RegistrationUpdate {
+            unix_secs,
+            ..update(&fx, 0x99, 1, lifetime_secs)
+        };
+        report_update(&mut fx, a, update);
+    }
+
+    let times = Vec::from_iter(fx.changes.iter().map(|change| change.made_unix_ms));
+    assert_eq!(times, [10_000, 20_000, 0]);
 }

@@ -445,6 +445,7 @@ fn client_limit_evicts_least_recent_registration() {
                 duid,
                 valid_until,
                 extra,
+                ..
             } = update.clone();
             let record = Registration {
                 address,
@@ -684,4 +685,22 @@ fn an_earlier_lease_is_not_offered_while_its_address_is_registered() {
         let advertise = fx.send(solicit).expect("an Advertise");
         assert_ne!(advertise.na().one(), prefix(POOLED));
     }
+}
+
+#[test]
+fn an_unreported_registration_keeps_the_time_of_its_start() {
+    let mut fx = Fixture::with("fe-a", registration_network());
+    fx.engine.disconnected(fx.now);
+    let started_secs = fx.unix_ms() / 1000;
+    for _ in 0..2 {
+        send(&mut fx, SLAAC_ADDR, inform(SLAAC_ADDR, 3000)).expect("an Addr-reg-reply");
+        fx.wait(20_000);
+    }
+
+    fx.resume();
+    fx.wait(100);
+    let [update] = &updates(&mut fx)[..] else {
+        panic!("one update")
+    };
+    assert_eq!(u64::from(update.unix_secs), started_secs);
 }

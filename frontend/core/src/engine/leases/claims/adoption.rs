@@ -220,7 +220,7 @@ impl Adoptions {
         let promise = session.bounded_promise(now, pool, acked_until, lifetimes)?;
         Some(LeaseUpdate {
             unix_secs: 0,
-            contact_unix_ms: session.update_time(now).contact_unix_ms(ia.kind),
+            contact_unix_ms: session.update_time(now).unix_ms,
             // Set only for a promise that answers a Request.
             requested: false,
             kind: UpdateKind::Adopt,

@@ -357,7 +357,7 @@ pub(super) fn fixed_update(
     let time = session.update_time(now);
     Some(LeaseUpdate {
         unix_secs: time.unix_secs(),
-        contact_unix_ms: time.contact_unix_ms(ia.kind),
+        contact_unix_ms: time.unix_ms,
         requested: false,
         kind,
         prefix,

@@ -20,11 +20,18 @@ pub(in crate::engine::leases) struct Entry {
     is_dirty: bool,
     /// The client's relay data, kept until it is reported.
     extra: Option<LeaseExtra>,
+    /// When the unreported change was made.
+    unix_secs: u32,
     /// Seen or changed since the load started.
     is_confirmed: bool,
 }
 
 impl Entry {
+    /// Whether the store has never had a registration of this address.
+    fn is_new(&self) -> bool {
+        self.is_dirty && self.version == LogIndex(0)
+    }
+
     fn update(&self, address: u128) -> RegistrationUpdate {
         RegistrationUpdate {
             address,
@@ -32,6 +39,7 @@ impl Entry {
             duid: self.duid.clone(),
             valid_until: self.valid_until,
             extra: self.extra.clone(),
+            unix_secs: self.unix_secs,
         }
     }
 }
@@ -84,11 +92,11 @@ impl Registry {
     }
 
     /// Ends a registration. Nothing is reported if the store never knew of it.
-    pub(in crate::engine::leases) fn end(&mut self, address: u128) {
+    pub(in crate::engine::leases) fn end(&mut self, address: u128, unix_secs: u32) {
         let Some(entry) = self.by_address.get(&address) else {
             return;
         };
-        if entry.is_dirty && entry.version == LogIndex(0) {
+        if entry.is_new() {
             self.remove(address);
             return;
         }
@@ -101,6 +109,7 @@ impl Registry {
             duid,
             valid_until: ClusterTime::ZERO,
             extra: None,
+            unix_secs,
         });
     }
 
@@ -181,9 +190,12 @@ impl Registry {
     /// Records what a client registered, and queues it for the store.
     pub(in crate::engine::leases) fn put(&mut self, update: &RegistrationUpdate) {
         self.last_seen += 1;
-        let version = self
-            .remove(update.address)
-            .map_or(LogIndex(0), |entry| entry.version);
+        let old = self.remove(update.address);
+        let version = old.as_ref().map_or(LogIndex(0), |old| old.version);
+
+        // A registration that the store does not know yet keeps the time of its start.
+        let start = old.filter(|old| old.is_new() && old.duid == update.duid);
+        let unix_secs = start.map_or(update.unix_secs, |start| start.unix_secs);
 
         self.dirty.insert((self.last_seen, update.address));
         self.changed.add(Prefix::address(update.address));
@@ -197,6 +209,7 @@ impl Registry {
                 version,
                 is_dirty: true,
                 extra: update.extra.clone(),
+                unix_secs,
                 is_confirmed: true,
             },
         );
@@ -225,6 +238,7 @@ impl Registry {
                 version: registration.version,
                 is_dirty: false,
                 extra: None,
+                unix_secs: 0,
                 is_confirmed: true,
             };
             self.insert(registration.address, entry);

@@ -13,7 +13,6 @@ use leasehold_model::pool::Pool;
 use leasehold_proto::lifetimes::Timing;
 use leasehold_proto::sabotage::{Mechanism, is_off};
 use leasehold_proto::time::{ClusterTime, Lifetime, LocalTime};
-use leasehold_proto::types::IaKind;
 use std::time::Duration;
 
 /// A longer pause ends the bound and the deadline until the store responds. It may be a return to a snapshot.
@@ -25,18 +24,13 @@ const WALL_CLOCK_DELAY_MAX: Duration = Duration::from_secs(1);
 /// When an update was made, by the leader's wall clock. 0 if unknown.
 #[derive(Debug, Clone, Copy, Default)]
 pub(in crate::engine::leases) struct UpdateTime {
-    pub(super) unix_ms: u64,
+    pub(in crate::engine::leases) unix_ms: u64,
 }
 
 impl UpdateTime {
     /// See [`leasehold_proto::lease::LeaseUpdate::unix_secs`].
     pub(in crate::engine::leases) fn unix_secs(self) -> u32 {
         u32::try_from(self.unix_ms / 1000).unwrap_or(0)
-    }
-
-    /// See [`leasehold_proto::lease::Lease::contact_unix_ms`].
-    pub(in crate::engine::leases) fn contact_unix_ms(self, kind: IaKind) -> u64 {
-        if kind == IaKind::Pd { self.unix_ms } else { 0 }
     }
 }
 

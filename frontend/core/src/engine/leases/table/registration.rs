@@ -48,6 +48,7 @@ impl LeaseTable {
         }
 
         let duid = Duid::new(duid).map_err(|_| NoRegistration::Unavailable)?;
+        let unix_secs = self.dirty.time.unix_secs();
         let known = self.records.registered.get(address);
         let is_active = known.is_some_and(|entry| entry.valid_until > ClusterTime::ZERO);
         let is_same_client =
@@ -56,7 +57,7 @@ impl LeaseTable {
         // A zero lifetime ends the client's registration. If it has none, the result is the same for the client.
         if valid == Lifetime::ZERO {
             if is_same_client {
-                self.change_registration(address, |registered| registered.end(address));
+                self.change_registration(address, |registered| registered.end(address, unix_secs));
             }
             return Ok(());
         }
@@ -82,6 +83,7 @@ impl LeaseTable {
             duid,
             valid_until: now.after_lifetime(valid),
             extra,
+            unix_secs,
         };
         self.change_registration(address, |registered| registered.put(&update));
         Ok(())
@@ -109,7 +111,8 @@ impl LeaseTable {
         };
 
         let oldest = oldest.ok_or(NoRegistration::TooMany)?;
-        self.change_registration(oldest, |registered| registered.end(oldest));
+        let unix_secs = self.dirty.time.unix_secs();
+        self.change_registration(oldest, |registered| registered.end(oldest, unix_secs));
         Ok(())
     }
 

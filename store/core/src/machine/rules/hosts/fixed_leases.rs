@@ -14,7 +14,8 @@ use crate::machine::rules::deadlines::fixed::{
 use crate::machine::rules::leases::promise::{contact_unix_ms, is_from_earlier_router};
 use crate::machine::rules::leases::update::extra_in_format;
 use crate::machine::rules::membership::leases_belong_to_lines;
-use crate::machine::tables::{ANY_LINK, Cluster, ReservationRecord};
+use crate::machine::rules::report_time;
+use crate::machine::tables::{ANY_LINK, Cluster, LateReport, ReservationRecord};
 use leasehold_model::host::{Access, FixedBounds, Holder, Reservation};
 use leasehold_proto::lease::{
     Confirmation, Lease, LeaseExtra, LeaseState, LeaseUpdate, UpdateKind,
@@ -32,7 +33,7 @@ pub(crate) fn apply_fixed(
     out: &mut Applied,
 ) {
     for update in updates {
-        writer.activity.update_unix_secs = update.unix_secs;
+        writer.activity.late_report = report_time::of_lease(writer.cluster, update);
         let Some(old) = writer.reservations.get(&update.prefix) else {
             continue;
         };
@@ -92,7 +93,7 @@ pub(crate) fn apply_fixed(
         }
     }
 
-    writer.activity.update_unix_secs = 0;
+    writer.activity.late_report = LateReport::default();
 }
 
 /// Whether a new binding ends the previous one's assignment. A machine may use several bindings side by side.

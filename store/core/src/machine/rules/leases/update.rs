@@ -12,7 +12,8 @@ use crate::machine::rules::deadlines::leases::{
 };
 use crate::machine::rules::deadlines::sessions::is_fully_expired;
 use crate::machine::rules::membership::{is_extendable, may_report};
-use crate::machine::tables::{Cluster, PoolState, Session};
+use crate::machine::rules::report_time;
+use crate::machine::tables::{Cluster, LateReport, PoolState, Session};
 use leasehold_model::session::{SessionBatch, StoreEvent, UpdateOutcome, UpdateRefusal};
 use leasehold_proto::lease::{Lease, LeaseExtra, LeaseState, LeaseUpdate, UpdateKind};
 use leasehold_proto::sabotage::{Mechanism, is_off};
@@ -28,7 +29,7 @@ pub(crate) fn apply_updates(
 ) -> Vec<UpdateOutcome> {
     let mut refused = Vec::new();
     for update in &batch.updates {
-        writer.activity.update_unix_secs = update.unix_secs;
+        writer.activity.late_report = report_time::of_lease(writer.cluster, update);
         match apply_update(writer, epoch, update, out) {
             Ok(()) => {
                 writer.activity.counters.updates += 1;
@@ -44,7 +45,7 @@ pub(crate) fn apply_updates(
         }
     }
 
-    writer.activity.update_unix_secs = 0;
+    writer.activity.late_report = LateReport::default();
     refused
 }
 
@@ -267,6 +268,10 @@ fn end_lease(
         lease.state = state;
         lease.state_since = writer.cluster.time;
         lease.client_last_contact = record.client_last_contact.max(update.client_last_contact);
+        lease.contact_unix_ms = match writer.activity.late_report.change_unix_ms {
+            0 => 0,
+            made_unix_ms => made_unix_ms.max(record.contact_unix_ms),
+        };
 
         // A client does not use an address that it declines (RFC 9915 §18.2.8), but an earlier one on its line may.
         if state == LeaseState::Abandoned
