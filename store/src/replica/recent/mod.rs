@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 use leasehold_proto::time::ClusterTime;
 use leasehold_proto::v1;
 use leasehold_store_core::machine::HeldChange;
+use leasehold_store_formats::wall_clock::WallClock;
 use tokio::sync::watch;
 
 use packed::PackedChanges;
@@ -33,6 +34,14 @@ impl EntryStamp {
         v1::Revision {
             incarnation: self.label,
             index: self.index,
+        }
+    }
+
+    /// When the entry was written. A node that has just loaded its state knows that only from the clock readings.
+    pub(crate) fn written_unix_ms(self, wall_clock: &WallClock) -> Option<u64> {
+        match self.unix_ms {
+            0 => wall_clock.unix_ms(self.time.as_millis()),
+            recorded => Some(recorded),
         }
     }
 }
@@ -109,10 +118,14 @@ impl RecentChanges {
         self.latest
     }
 
-    /// A lower bound on the time since an applied entry. A quiet cluster writes none for a long time.
-    pub(crate) fn age_of(&self, at: EntryStamp) -> Duration {
+    /// The time since an applied entry was written. Only the wall clock shows how long this node was down, but setting it
+    /// back does not shorten the result.
+    pub(crate) fn age_of(&self, at: EntryStamp, wall_clock: &WallClock, unix_ms: u64) -> Duration {
         let idle = self.latest_applied_at.map(|applied| applied.elapsed());
-        self.latest.time.saturating_since(at.time) + idle.unwrap_or_default()
+        let observed = self.latest.time.saturating_since(at.time) + idle.unwrap_or_default();
+
+        let written_ms = at.written_unix_ms(wall_clock).unwrap_or(unix_ms);
+        observed.max(Duration::from_millis(unix_ms.saturating_sub(written_ms)))
     }
 
     pub(crate) fn updates(&self) -> watch::Receiver<()> {
@@ -158,5 +171,33 @@ impl RecentChanges {
         // A time of 0 is unknown.
         let is_open = starts > 0 && (starts..ends).contains(&self.latest.unix_ms);
         is_open.then_some(ends)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_entry_does_not_become_younger_when_the_node_restarts() {
+        let written_ms = 1_800_000_000_000;
+        let wall_clock = WallClock::from_iter([v1::ClockReading {
+            cluster_time_ms: 0,
+            unix_ms: written_ms,
+        }]);
+        let outage = Duration::from_secs(3600);
+
+        // A replayed entry has its time, but a loaded state does not.
+        for unix_ms in [written_ms, 0] {
+            let at = EntryStamp {
+                unix_ms,
+                ..EntryStamp::default()
+            };
+            let mut recent = RecentChanges::default();
+            recent.reset(at);
+
+            let age = recent.age_of(at, &wall_clock, written_ms + 3_600_000);
+            assert_eq!(age, outage);
+        }
     }
 }

@@ -137,8 +137,14 @@ impl LeasesService {
         let (at, leases) = self.with_index(find).await?;
 
         let network = self.node.replica().lock().machine.network().cloned();
-        let age = self.node.replica().lock().recent.age_of(at);
         let wall_clock = self.node.replica().lock().wall_clock.clone();
+        let unix_ms = clock::unix_ms();
+        let age = self
+            .node
+            .replica()
+            .lock()
+            .recent
+            .age_of(at, &wall_clock, unix_ms);
         let chunk_of = |leases| LeasePiece {
             is_incomplete,
             age_ms: u64::try_from(age.as_millis()).unwrap_or(u64::MAX),

@@ -208,13 +208,14 @@ pub(super) fn chunk(at: EntryStamp, leases: Vec<v1::HeldLease>, is_latest: bool)
 
 /// How long a client has been silent at an entry, including outages. A wall clock that was set back does not shorten it.
 fn silence_ms(lease: &Lease, at: EntryStamp, wall_clock: &WallClock) -> u64 {
+    let written_ms = at.written_unix_ms(wall_clock).unwrap_or(0);
     let contact_ms = lease.client_last_contact.as_millis();
     let contact_unix_ms = match lease.contact_unix_ms {
-        0 => wall_clock.unix_ms(contact_ms).unwrap_or(at.unix_ms),
+        0 => wall_clock.unix_ms(contact_ms).unwrap_or(written_ms),
         recorded => recorded,
     };
 
-    let on_wall = at.unix_ms.saturating_sub(contact_unix_ms);
+    let on_wall = written_ms.saturating_sub(contact_unix_ms);
     on_wall.max(at.time.as_millis().saturating_sub(contact_ms))
 }
 
