@@ -136,15 +136,12 @@ impl LeasesService {
         let is_incomplete = self.node.replica().lock().machine.may_lack_leases();
         let (at, leases) = self.with_index(find).await?;
 
-        let network = self.node.replica().lock().machine.network().cloned();
-        let wall_clock = self.node.replica().lock().wall_clock.clone();
-        let unix_ms = clock::unix_ms();
-        let age = self
-            .node
-            .replica()
-            .lock()
-            .recent
-            .age_of(at, &wall_clock, unix_ms);
+        let (network, wall_clock, age) = {
+            let replica = self.node.replica().lock();
+            let wall_clock = replica.wall_clock.clone();
+            let age = replica.recent.age_of(at, &wall_clock, clock::unix_ms());
+            (replica.machine.network().cloned(), wall_clock, age)
+        };
         let chunk_of = |leases| LeasePiece {
             is_incomplete,
             age_ms: u64::try_from(age.as_millis()).unwrap_or(u64::MAX),
