@@ -207,10 +207,15 @@ pub(super) fn chunk(at: EntryStamp, leases: Vec<v1::HeldLease>, is_latest: bool)
 }
 
 /// How long a client has been silent at an entry, including outages. A wall clock that was set back does not shorten it.
-fn silence_ms(lease: &Lease, at: EntryStamp, wall_clock: &WallClock) -> u64 {
+fn silence_ms(
+    contact: ClusterTime,
+    contact_unix_ms: u64,
+    at: EntryStamp,
+    wall_clock: &WallClock,
+) -> u64 {
     let written_ms = at.written_unix_ms(wall_clock).unwrap_or(0);
-    let contact_ms = lease.client_last_contact.as_millis();
-    let contact_unix_ms = match lease.contact_unix_ms {
+    let contact_ms = contact.as_millis();
+    let contact_unix_ms = match contact_unix_ms {
         0 => wall_clock.unix_ms(contact_ms).unwrap_or(written_ms),
         recorded => recorded,
     };
@@ -239,7 +244,12 @@ pub(super) fn to_wire(
         .preferred
         .finite_secs()
         .map_or(u32::MAX, |secs| secs.saturating_sub(elapsed_secs));
-    let silent_ms = silence_ms(lease, at, wall_clock);
+    let silent_ms = silence_ms(
+        lease.client_last_contact,
+        lease.contact_unix_ms,
+        at,
+        wall_clock,
+    );
 
     let link = network.and_then(|network| network.link(lease.binding.link));
     let path = lease
@@ -294,4 +304,35 @@ fn pool_prefix(network: &Network, lease: Prefix) -> Option<Prefix> {
     Prefix::new(first, (first ^ last).leading_zeros())
         .ok()
         .filter(|whole| whole.last_bits() == last && whole.contains(lease))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn silence_includes_an_earlier_outage_after_the_node_restarts() {
+        let contact = ClusterTime::from_millis(1000);
+        let contact_unix_ms = 1_800_000_000_000;
+
+        // Cluster time stood still for the hour before this entry.
+        let entry_ms = 2000;
+        let written_ms = contact_unix_ms + 3_600_000;
+        let wall_clock = WallClock::from_iter([v1::ClockReading {
+            cluster_time_ms: entry_ms,
+            unix_ms: written_ms,
+        }]);
+
+        // A replayed entry has its time, but a loaded state does not.
+        for unix_ms in [written_ms, 0] {
+            let at = EntryStamp {
+                time: ClusterTime::from_millis(entry_ms),
+                unix_ms,
+                ..EntryStamp::default()
+            };
+
+            let silence = silence_ms(contact, contact_unix_ms, at, &wall_clock);
+            assert_eq!(silence, 3_600_000);
+        }
+    }
 }
