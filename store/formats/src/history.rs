@@ -90,11 +90,15 @@ impl From<&v1::Holder> for ClientView {
 
 impl From<&v1::Change> for ChangeView {
     fn from(change: &v1::Change) -> Self {
+        let made_at = match change.delay_ms {
+            0 => None,
+            _ => format_timestamp(history_record::made_unix_ms(change)),
+        };
+
         Self {
             at: format_timestamp(change.at_unix_ms),
             id: format!("{}-{}-{}", change.at_unix_ms, change.index, change.place),
-            made_at: format_timestamp(history_record::made_unix_ms(change))
-                .filter(|_| change.delay_ms != 0),
+            made_at,
             change: match change.kind() {
                 ChangeKind::Leased => "leased",
                 ChangeKind::Renewed => "renewed",
