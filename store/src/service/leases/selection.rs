@@ -315,7 +315,7 @@ mod tests {
         let contact = ClusterTime::from_millis(1000);
         let contact_unix_ms = 1_800_000_000_000;
 
-        // Cluster time stood still for the hour before this entry.
+        // Cluster time did not advance in the hour before this entry.
         let entry_ms = 2000;
         let written_ms = contact_unix_ms + 3_600_000;
         let wall_clock = WallClock::from_iter([v1::ClockReading {
