@@ -136,11 +136,11 @@ image: ## the container image of the tarball in dist/, saved there too (needs Do
 soak: ## the simulation with new seeds (SOAK_SECS=600, or SOAK_SEEDS)
 	@$(SETUP)
 	LEASEHOLD_SOAK_SECS=$(if $(SOAK_SEEDS),,$(SOAK_SECS)) LEASEHOLD_SOAK_SEEDS=$(SOAK_SEEDS) \
-		cargo test --profile long --locked -p leasehold-sim --test sim -- --ignored --nocapture soak::
+		cargo test --locked -p leasehold-sim --test sim -- --ignored --nocapture soak::
 
 provider-week: ## simulate 10,000 subscribers for a week, and count those that are renumbered
 	@$(SETUP)
-	cargo test --profile long --locked -p leasehold-sim --test sim -- --ignored --nocapture ten_thousand_subscribers
+	cargo test --locked -p leasehold-sim --test sim -- --ignored --nocapture ten_thousand_subscribers
 
 nemesis: system-packages build ## real processes under random faults (NEMESIS_SECS=600, or NEMESIS_ROUNDS; NEMESIS_SEED; root)
 	LEASEHOLD_NEMESIS_SECS=$(NEMESIS_SECS) LEASEHOLD_NEMESIS_ROUNDS=$(NEMESIS_ROUNDS) LEASEHOLD_NEMESIS_SEED=$(NEMESIS_SEED) \

@@ -1,12 +1,12 @@
 #!/usr/bin/env bash
 # Compiles the Rust tests and prints a line for each: its suite, name, package directory and binary, separated by tabs.
-# Usage: scripts/test/list.sh [PROFILE]
+# Usage: scripts/test/list.sh
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 
 names() { "$@" --list --format terse | sed -n 's/: test$//p' | sort; }
 
-binaries=$(cargo build --locked --tests --profile "${1:-dev}" --message-format json-render-diagnostics |
+binaries=$(cargo build --locked --tests --message-format json-render-diagnostics |
     sed -nE 's|.*"manifest_path":"([^"]*)/Cargo.toml".*"executable":"([^"]*/out/[^"/]*)".*|\1\t\2|p' | sort -r)
 
 while IFS=$'\t' read -r package binary; do

@@ -21,7 +21,6 @@ exec 9>"$directory/lock"
 flock 9
 if [ ! -x "$directory/leasehold" ]; then
     built=$(realpath -m "${CARGO_TARGET_DIR:-target}")/debug
-    [ -d "$built/build" ] || built=${built%/*}/long
     echo "==> Building the release $commit, once" >&2
     rm -rf "$directory/source"
     mkdir -p "$directory/source/target/debug"

@@ -16,12 +16,11 @@ fi
 
 target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
 case $suite in
-quick) profile=dev binary=$target/debug/leasehold limit=10m ;;
-system) profile=dev binary=$target/debug/leasehold limit=20m ;;
-# An unoptimised store falls so far behind that the clients back off for many minutes.
-load) profile=long binary=$target/dist/release/leasehold limit=40m ;;
-packages) profile='' binary=$target/dist/release/leasehold limit=40m ;;
-*) profile=long binary=$target/long/leasehold limit=40m ;;
+quick) binary=$target/debug/leasehold limit=10m ;;
+system) binary=$target/debug/leasehold limit=20m ;;
+# Under load, an unoptimised store falls so far behind that the clients back off for many minutes.
+load | packages) binary=$target/dist/release/leasehold limit=40m ;;
+*) binary=$target/debug/leasehold limit=40m ;;
 esac
 export LEASEHOLD=${LEASEHOLD:-$binary}
 limit=${TEST_TIMEOUT:-$limit}
@@ -107,10 +106,10 @@ mkdir -p "$logs"
 touch "$logs/list" "$logs/results"
 
 scripts/build/setup.sh
-if [ -n "$profile" ]; then
+if [ "$suite" != packages ]; then
     scripts/build/rocksdb.sh debug >/dev/null
     echo "==> Compiling the tests, which takes some minutes the first time"
-    scripts/test/list.sh "$profile" >"$logs/list"
+    scripts/test/list.sh >"$logs/list"
 fi
 
 # Scripts take longest, so they start first.
