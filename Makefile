@@ -200,7 +200,7 @@ bench-admin: system-packages build ## membership changes under load, paging, wat
 debug-binary:
 	@$(SETUP)
 	@scripts/build/rocksdb.sh debug >/dev/null
-	@echo "==> Compiling leasehold (the first time about 10 minutes on two cores)"
+	@echo "==> Compiling leasehold (the first time 10 to 20 minutes on two cores)"
 	@cargo build --locked --bins --examples
 
 package-binary:
